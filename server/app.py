@@ -275,6 +275,7 @@ class Sharelite(Starlette):
         imports = ImportService(catalog, files, data, workers, settings.limits)
         exports = ExportService(files, data)
         maintenance = SnapshotMaintenance(catalog, settings.snapshots, workers.reads)
+        texts = TextCompaction(catalog)
         backup = None if settings.backup is None else self._backup(settings.backup, catalog)
         sockets = WebSockets(
             catalog, self._authorizer, settings, self.metrics, signer, None if node is None else node.links
@@ -289,6 +290,7 @@ class Sharelite(Starlette):
             node,
             imports,
             exports,
+            texts,
             backup,
         )
         catalog.on_stop.append(backend.on_project_stopped)
@@ -299,7 +301,6 @@ class Sharelite(Starlette):
             await asyncio.get_running_loop().run_in_executor(workers.reads, start)
         stack.push_async_callback(exports.close)
         stack.push_async_callback(imports.close)
-        texts = TextCompaction(catalog)
         for service in (maintenance, texts, *(() if backup is None else (backup.scheduler,))):
             service.start()
             stack.push_async_callback(service.close)

@@ -10,38 +10,66 @@ import asyncio
 import logging
 import time
 from collections import deque
+from dataclasses import dataclass
 from functools import partial
+from typing import NamedTuple
+from weakref import WeakKeyDictionary
 
 import apsw
 
-from ..errors import Rejected, ShareliteError
+from ..errors import Rejected, ShareliteError, Unavailable
 from ..model import Mutation
 from ..names import BEING_IMPORTED
 from ..project import shared_text
 from ..project.project import Project
-from ..project.shared_text import Compaction, StoredText, TextId
+from ..project.shared_text import USER, Compaction, StoredText, TextId
+from ..schema.contract import Contract
 from ..worker_process import WorkerProcess
 from .catalog import Catalog
 
 logger = logging.getLogger(__name__)
 
 MODULE = f"{shared_text.__name__}_process"
-#: The user and the tag of the commits.
-USER = "sharelite"
+#: The tags of the commits that compact updates, and that delete updates which cannot be merged.
 TAG = "text"
+DISCARD_TAG = "text-discarded"
 TICK_SECONDS = 0.25
-#: A text is compacted after a pause in typing, or when its oldest new update has this age. Each time, the log gets the
-#: whole value.
+#: A text is compacted after a pause in typing, or when its oldest new update has this age.
 PAUSE_SECONDS = 1.0
 MAX_DELAY_SECONDS = 10.0
-#: Time limits of the process for one update and for one text, and how long it stays without work.
-UPDATE_SECONDS = 10.0
+#: Each time, the log gets the old and the new value. So both times grow with a text that is longer than this.
+SHORT_LENGTH = 10_000
+MAX_SLOWDOWN = 10
+#: A project whose text takes longer than QUICK_SECONDS uses the second process for SLOW_SECONDS.
+QUICK_SECONDS = 2.0
+SLOW_SECONDS = 600.0
+#: Time limits of the second process for one step and for one text.
+STEP_SECONDS = 30.0
 TEXT_SECONDS = 120.0
+#: How long a process stays without work.
 IDLE_SECONDS = 60.0
 #: Seconds before a project is tried again after an error.
 RETRY_SECONDS = 5.0
 #: Unchanged texts that are checked in one tick.
 CHECKS_PER_TICK = 50
+#: Limits of `flush`: its duration, and the attempts for a text that others change at the same time.
+FLUSH_SECONDS = 30.0
+FLUSH_ATTEMPTS = 3
+
+
+@dataclass
+class TextChange:
+    """The times of the first and the last change of a text. `is_urgent`: it does not wait for a pause."""
+
+    first: float
+    last: float
+    is_urgent: bool = False
+    slowdown: float = 1.0
+
+    @property
+    def is_due(self) -> bool:
+        due = min(self.first + MAX_DELAY_SECONDS * self.slowdown, self.last + PAUSE_SECONDS * self.slowdown)
+        return self.is_urgent or time.monotonic() >= due
 
 
 class ProjectTexts:
@@ -51,42 +79,42 @@ class ProjectTexts:
         self.project = project
         self.contract = project.contract
         self.version = project.version
-        #: The times of the first and the last change.
-        self.changed: dict[TextId, tuple[float, float]] = {}
+        self.changed: dict[TextId, TextChange] = {}
         #: None until the texts have been listed.
         self.unchecked: deque[TextId] | None = None
         self.not_before = 0.0
 
     @property
     def has_work(self) -> bool:
-        has_texts = bool(self.unchecked is None or self.unchecked or self.changed)
-        return (has_texts or self.version < self.project.version) and self.not_before <= time.monotonic()
+        is_due = self.unchecked is None or self.unchecked or any(each.is_due for each in self.changed.values())
+        return bool(is_due or self.version < self.project.version) and self.not_before <= time.monotonic()
 
-    async def due(self) -> list[TextId]:
-        """Read the new commits, and return the texts to compact now. They stay in `changed`."""
+    async def read_changes(self) -> None:
+        """Add the texts of new commits to `changed`, and some of the unchecked ones."""
         if self.unchecked is None:
             self.unchecked = deque(await self.project.read(partial(shared_text.all_texts, self.contract)))
         now = time.monotonic()
         end = self.project.version
         while self.version < end:
             commits = await self.project.commits(self.version)
-            for text in await asyncio.to_thread(set[TextId], shared_text.changed_texts(self.contract, commits)):
-                self.changed[text] = self.changed.get(text, (now, now))[0], now
+            found = await asyncio.to_thread(shared_text.changed_texts, self.contract, commits)
+            for text, is_written in found.items():
+                change = self.changed.setdefault(text, TextChange(now, now))
+                change.last = now
+                change.is_urgent |= is_written
             self.version = commits[-1].version
         for _ in range(min(CHECKS_PER_TICK, len(self.unchecked))):
-            self.changed.setdefault(self.unchecked.popleft(), (0.0, 0.0))
-        times = self.changed.items()
-        return [text for text, (first, last) in times if now >= min(first + MAX_DELAY_SECONDS, last + PAUSE_SECONDS)]
+            self.changed.setdefault(self.unchecked.popleft(), TextChange(now, now, is_urgent=True))
 
 
 class TextCompaction:
-    """Compacts one text at a time, in a child process that all projects share."""
+    """Compacts one text of each project at a time."""
 
     def __init__(self, catalog: Catalog) -> None:
         self._catalog = catalog
-        self._process = WorkerProcess(MODULE, idle_seconds=IDLE_SECONDS)
-        self._process_lock = asyncio.Lock()
-        self._working: set[str] = set()
+        self._processes = TextProcesses()
+        self._texts: dict[tuple[Project, str], ProjectTexts] = {}
+        self._locks = WeakKeyDictionary[Project, asyncio.Lock]()
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
@@ -96,32 +124,60 @@ class TextCompaction:
         if self._task is not None:
             self._task.cancel()
             await asyncio.wait([self._task])
-        await asyncio.to_thread(self._process.close)
+        await asyncio.to_thread(self._processes.close)
+
+    async def flush(self, project: Project) -> None:
+        """Write all typing to its properties now, before the project is copied (SPEC Y626). Works on any node.
+
+        A project that cannot be written, on a full disk for example, can still be copied: that is only logged.
+        """
+        if not project.contract.shared_texts or self._is_being_imported(project):
+            return
+        try:
+            async with asyncio.timeout(FLUSH_SECONDS), self._lock_of(project):
+                contract = project.contract
+                found = await project.read(partial(shared_text.all_texts, contract))
+                pending = {text for text, has_new in found.items() if has_new}
+                if (texts := self._texts.get((project, contract.hash))) is not None:
+                    await texts.read_changes()
+                    pending |= texts.changed.keys()
+                for text in pending:
+                    for _ in range(FLUSH_ATTEMPTS):
+                        if await self._compact(project, contract, text, TextChange(0, 0, is_urgent=True)):
+                            break
+        except (ShareliteError, TimeoutError) as problem:
+            logger.warning("project %s: copying it without the latest typing: %r", project.id, problem)
 
     async def _run(self) -> None:
-        states: dict[tuple[Project, str], ProjectTexts] = {}
         async with asyncio.TaskGroup() as tasks:
             while True:
                 projects = [
                     each for each in self._catalog.open_projects() if each.contract.shared_texts and each.is_leader
                 ]
                 names = [(project, project.contract.hash) for project in projects]
-                states = {name: states.get(name) or ProjectTexts(name[0]) for name in names}
-                for texts in states.values():
-                    if texts.has_work and texts.project.id not in self._working:
-                        self._working.add(texts.project.id)
+                self._texts = {name: self._texts.get(name) or ProjectTexts(name[0]) for name in names}
+                for texts in self._texts.values():
+                    if texts.has_work and not self._lock_of(texts.project).locked():
                         tasks.create_task(self._work(texts))
                 await asyncio.sleep(TICK_SECONDS)
+
+    def _lock_of(self, project: Project) -> asyncio.Lock:
+        return self._locks.setdefault(project, asyncio.Lock())
+
+    def _is_being_imported(self, project: Project) -> bool:
+        return self._catalog.projects.get(project.id).name.endswith(BEING_IMPORTED)
 
     async def _work(self, texts: ProjectTexts) -> None:
         project = texts.project
         try:
-            if self._catalog.projects.get(project.id).name.endswith(BEING_IMPORTED):
+            if self._is_being_imported(project):
                 return
-            async with self._catalog.hold(project.id):
-                for text in await texts.due():
+            async with self._lock_of(project), self._catalog.hold(project.id):
+                await texts.read_changes()
+                for text, change in list(texts.changed.items()):
                     try:
-                        await self._compact(texts, text)
+                        if not (change.is_due and await self._compact(project, texts.contract, text, change)):
+                            continue
                     except Rejected as problem:  # the next change of the text is the next try
                         logger.warning("project %s: cannot compact %s %s: %s", project.id, *text, problem)
                     del texts.changed[text]
@@ -129,52 +185,112 @@ class TextCompaction:
             is_expected = isinstance(problem, ShareliteError | apsw.Error)
             logger.warning("project %s: cannot compact texts now: %s", project.id, problem, exc_info=not is_expected)
             texts.not_before = time.monotonic() + RETRY_SECONDS
-        finally:
-            self._working.remove(project.id)
 
-    async def _compact(self, texts: ProjectTexts, text: TextId) -> None:
-        """Raises Rejected if the text cannot be compacted as it is."""
-        project = texts.project
-        contract = texts.contract
+    async def _compact(self, project: Project, contract: Contract, text: TextId, change: TextChange) -> bool:
+        """Returns whether the text is done. Raises Rejected if the project does not accept the result."""
         stored = await project.readers.query(partial(shared_text.read_text, contract, text))
         if stored is None:
-            return
-        compaction = await self._merge(stored)
-        if compaction.update is None:
-            if not compaction.deleted:
-                return
-            logger.warning("project %s: deleting invalid updates of %s %s", project.id, *text)
-        edit = await asyncio.to_thread(shared_text.compaction_edit, contract, text, stored, compaction)
-        rejection = (await project.mutate(Mutation(USER, edit, contract=contract.hash, tag=TAG))).rejection
-        if rejection is not None and rejection.code != "conflict":  # the conflicting commit causes another try
-            raise Rejected(rejection.code, rejection.message)
+            return True
+        compaction = await self._processes.merge(project.id, stored)
+        if compaction.update is None and not compaction.deleted:
+            return True
+        if compaction.update is not None:
+            length = min(len(stored.value), len(compaction.value))
+            change.slowdown = min(max(length / SHORT_LENGTH, 1), MAX_SLOWDOWN)
+            if not change.is_due:
+                return False
+            if (code := await _store(project, contract, text, stored, compaction)) != "too_large":
+                return code is None
+            compaction = _discarded(stored)
+        logger.warning("project %s: deleting updates of %s %s that cannot be merged", project.id, *text)
+        await _store(project, contract, text, stored, compaction)
+        return False
 
-    async def _merge(self, stored: StoredText) -> Compaction:
-        """An update is invalid if the process fails twice while reading it. A single failure may have other causes."""
-        if isinstance(first := await self._run_process(stored), Compaction):
-            return first
-        if isinstance(second := await self._run_process(stored), Compaction):
-            return second
-        if first is None or first != second:
-            raise Rejected("failed", "its updates cannot be merged; delete them to start from its value")
-        return Compaction(stored.value, (first,))
 
-    async def _run_process(self, stored: StoredText) -> Compaction | str | None:
-        """Returns the result, or the id of the update that the process was reading when it failed."""
-        reading: str | None = None
-        clock = asyncio.get_running_loop().time
-        async with self._process_lock:
-            run = await self._process.start_async()
-            end = clock() + TEXT_SECONDS
-            try:
-                with await self._process.request("compact", stored) as call:
-                    async with asyncio.timeout(UPDATE_SECONDS) as limit:
-                        async for part in call:
-                            reading = part
-                            limit.reschedule(min(end, clock() + UPDATE_SECONDS))
-                    result: Compaction = call.result
-                    return result
-            except Exception as problem:  # also any error of pycrdt
-                logger.warning("the process for shared texts failed: %r", problem)
-                run.kill()
-                return reading if clock() < end else None
+async def _store(
+    project: Project, contract: Contract, text: TextId, stored: StoredText, compaction: Compaction
+) -> str | None:
+    """Returns the code `conflict` or `too_large` of a rejection. Raises Rejected for others."""
+    edit = await asyncio.to_thread(shared_text.compaction_edit, contract, text, stored, compaction)
+    tag = DISCARD_TAG if compaction.update is None else TAG
+    rejection = (await project.mutate(Mutation(USER, edit, contract=contract.hash, tag=tag))).rejection
+    if rejection is not None and rejection.code not in ("conflict", "too_large"):
+        raise Rejected(rejection.code, rejection.message)
+    return None if rejection is None else rejection.code
+
+
+def _discarded(stored: StoredText) -> Compaction:
+    """The last resort, so that editors agree with the property again: delete the new updates, or else all."""
+    new = [row for row in stored.updates if not row.compacted]
+    return Compaction(stored.value, tuple(row.id for row in new or stored.updates))
+
+
+class TextProcesses:
+    """Two child processes that all projects share: one for quick texts, one for projects that had a slow one."""
+
+    def __init__(self) -> None:
+        self._quick = WorkerProcess(MODULE, idle_seconds=IDLE_SECONDS)
+        self._slow = WorkerProcess(MODULE, idle_seconds=IDLE_SECONDS)
+        self._quick_lock = asyncio.Lock()
+        self._slow_lock = asyncio.Lock()
+        self._slow_until: dict[str, float] = {}
+
+    def close(self) -> None:
+        self._quick.close()
+        self._slow.close()
+
+    async def merge(self, project: str, stored: StoredText) -> Compaction:
+        """An update is invalid if the process fails twice while applying it. A single failure may have other causes.
+
+        Raises Unavailable if the failures have no common cause.
+        """
+        self._slow_until = {each: end for each, end in self._slow_until.items() if end > time.monotonic()}
+        if project not in self._slow_until:
+            async with self._quick_lock:
+                result = await _run_process(self._quick, "compact", stored, QUICK_SECONDS)
+            if isinstance(result, Compaction):
+                return result
+            self._slow_until[project] = time.monotonic() + SLOW_SECONDS
+        failures = []
+        for _ in range(2):
+            async with self._slow_lock:
+                result = await _run_process(self._slow, "trace", stored, STEP_SECONDS)
+            if isinstance(result, Compaction):
+                return result
+            failures.append(result)
+        first, second = failures
+        if first != second or not first.has_started:
+            raise Unavailable("the process for shared texts has failed")
+        is_stored = any(row.id == first.update for row in stored.updates)
+        return Compaction(stored.value, (str(first.update),)) if is_stored else _discarded(stored)
+
+
+class MergeFailure(NamedTuple):
+    """`update`: the id of the one that the process was applying when it failed."""
+
+    has_started: bool
+    update: str | None = None
+
+
+async def _run_process(
+    process: WorkerProcess, method: str, stored: StoredText, step_seconds: float
+) -> Compaction | MergeFailure:
+    failure = MergeFailure(has_started=False)
+    clock = asyncio.get_running_loop().time
+    run = await process.start_async()
+    end = clock() + TEXT_SECONDS
+    try:
+        with await process.request(method, stored) as call:
+            async with asyncio.timeout(step_seconds) as limit:
+                async for update in call:
+                    failure = MergeFailure(True, update)
+                    limit.reschedule(min(end, clock() + step_seconds))
+            result: Compaction = call.result
+            return result
+    except asyncio.CancelledError:  # the next text would compete with this one
+        run.kill()
+        raise
+    except Exception as problem:  # also any error of pycrdt
+        logger.warning("the process for shared texts failed: %r", problem)
+        run.kill()
+        return failure if clock() < end else failure._replace(update=None)

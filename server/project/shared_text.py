@@ -6,13 +6,13 @@ if the property differs from the text of the compacted updates, it was written d
 
 from __future__ import annotations
 
+import hashlib
 import secrets
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 import apsw
 
-from ..errors import Rejected
 from ..model import Edit, EncodedCommit, Expectation, Key, Operation, Value
 from ..schema.contract import Contract
 from ..sql.reads import consistent_read
@@ -21,9 +21,8 @@ from ..sql_syntax import quoted
 from ..sync import row_sql
 from ..sync.wire_format import decode_commit
 
-#: Limit for all updates of one text, and what each of them counts in addition to its size.
-MAX_BYTES = 16 << 20
-ROW_BYTES = 100
+#: The user of the commits that compact texts.
+USER = "sharelite"
 
 
 class TextId(NamedTuple):
@@ -57,29 +56,32 @@ class Compaction(NamedTuple):
     update: bytes | None = None
 
 
-def all_texts(contract: Contract, connection: apsw.Connection) -> list[TextId]:
-    """The texts that have updates. In each table, those with new updates come first."""
-    found = []
+def all_texts(contract: Contract, connection: apsw.Connection) -> dict[TextId, bool]:
+    """The texts that have updates, and whether some of these are new. In each table, those texts come first."""
+    found = {}
     for name in contract.shared_texts:
         key = row_sql.column_list(contract.tables[name].key[:-1])
-        sql = f"SELECT {key} FROM {quoted(name)} GROUP BY {key} ORDER BY min(compacted IS 1)"
-        found += [TextId(name, tuple(row)) for row in connection.execute(sql)]
+        sql = f"SELECT max(compacted IS NOT 1), {key} FROM {quoted(name)} GROUP BY {key} ORDER BY 1 DESC"
+        found |= {TextId(name, tuple(row[1:])): bool(row[0]) for row in connection.execute(sql)}
     return found
 
 
-def changed_texts(contract: Contract, commits: Iterable[EncodedCommit]) -> Iterator[TextId]:
-    """The texts whose property or updates these commits have changed."""
-    for commit in commits:
-        for change in decode_commit(commit.json).changes:
+def changed_texts(contract: Contract, commits: Iterable[EncodedCommit]) -> dict[TextId, bool]:
+    """The texts whose property or updates these commits have changed, and whether a user wrote the property."""
+    found: dict[TextId, bool] = {}
+    for commit in (decode_commit(each.json) for each in commits):
+        for change in commit.changes:
             for name, (table, column) in contract.shared_texts.items():
                 if change.table == name:
-                    yield TextId(name, change.key[:-1])
+                    found.setdefault(TextId(name, change.key[:-1]), False)
                 elif change.op == "u" and change.table == table.name and column.name in (change.new or ()):
-                    yield TextId(name, change.key)
+                    text = TextId(name, change.key)
+                    found[text] = found.get(text, False) or commit.by != USER
+    return found
 
 
 def read_text(contract: Contract, text: TextId, statements: StatementRunner) -> StoredText | None:
-    """Returns None if the text has no updates. Raises Rejected `too_large`."""
+    """Returns None if the text has no updates."""
     table, column = contract.shared_texts[text.table]
     rows = f"FROM {quoted(text.table)} WHERE {row_sql.where(contract.tables[text.table].key[:-1])}"
 
@@ -87,17 +89,26 @@ def read_text(contract: Contract, text: TextId, statements: StatementRunner) -> 
         return statements.connection.execute(sql, text.key).fetchall()
 
     with consistent_read(statements):
-        size = select(f"SELECT sum(length(data) + length(id) + {ROW_BYTES}) {rows}")[0][0]
-        if size is None:
-            return None
-        if size > MAX_BYTES:
-            raise Rejected(
-                "too_large", f"its updates exceed {MAX_BYTES >> 20} MiB; delete them to start from its value"
-            )
         updates = tuple(map(TextUpdate._make, select(f"SELECT id, data, compacted IS 1 {rows}")))
+        if not updates:
+            return None
         cell = select(row_sql.select(table.name, table.key, (column.name,)))[0][0]
     value = (column.default or "") if cell is None else cell
     return StoredText(cell, str(value), column.shared_text == "rich", updates)
+
+
+def compacted_id(data: bytes) -> str:
+    """The id for a compacted row. It ends with a hash of the data, because clients read each id only once."""
+    return secrets.token_hex(8) + _short_hash(data)
+
+
+def is_intact(id: str, data: bytes) -> bool:
+    """Whether a compacted row still has the data that it was inserted with."""
+    return id.endswith(_short_hash(data))
+
+
+def _short_hash(data: bytes) -> str:
+    return hashlib.sha256(data).hexdigest()[:16]
 
 
 def compaction_edit(contract: Contract, text: TextId, stored: StoredText, compaction: Compaction) -> Edit:
@@ -106,7 +117,7 @@ def compaction_edit(contract: Contract, text: TextId, stored: StoredText, compac
     operations = [Operation("d", text.table, (*text.key, id), {}) for id in compaction.deleted]
     if compaction.update is not None:
         row = {"data": compaction.update, "compacted": True}
-        operations.append(Operation("i", text.table, (*text.key, secrets.token_hex(8)), row))
+        operations.append(Operation("i", text.table, (*text.key, compacted_id(compaction.update)), row))
     if compaction.value != stored.value:
         operations.append(Operation("u", table.name, text.key, {column.name: compaction.value}))
     expect = [Expectation("=", text.table, (*text.key, row.id), {}) for row in stored.updates]

@@ -1,16 +1,16 @@
-"""Reads what a Yjs update (format 1) adds and what it builds on.
-
-pycrdt has no function for this, and version 0.14 loses letters if it gets updates out of order.
-"""
+"""Reads the items and deletions of a Yjs update (format 1). pycrdt has no function for this."""
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 from io import BytesIO
+from typing import NamedTuple
 
-#: Each author numbers their insertions. This maps authors to a number of insertions.
-Clocks = defaultdict[int, int]
+import msgspec
 
+#: Kinds of items.
 COLLECTED = 0
 DELETED = 1
 BINARY = 3
@@ -23,8 +23,10 @@ HAS_LEFT = 0x80
 HAS_RIGHT = 0x40
 HAS_KEY = 0x20
 KIND = 0x1F
+#: Kinds of types.
 XML_ELEMENT = 3
 XML_HOOK = 5
+XML_TEXT = 6
 #: Tags of values (`writeAny` of lib0), and the sizes of those that have a fixed one.
 BYTES = 116
 ARRAY = 117
@@ -32,96 +34,231 @@ OBJECT = 118
 TEXT = 119
 INTEGER = 125
 SIZES = {120: 0, 121: 0, 122: 8, 123: 8, 124: 4, 126: 0, 127: 0}
+#: Yjs, pycrdt and the editors process nested types and values recursively.
+MAX_DEPTH = 100
+#: pycrdt counts with 32 bits, JavaScript with 53.
+MAX_CLOCK = 2**31 - 1
+MAX_NUMBER = 2**53 - 1
+
+
+class ItemId(NamedTuple):
+    """Each author numbers their insertions with a clock. A string counts in units of UTF-16."""
+
+    author: int
+    clock: int
+
+
+class YjsItem(NamedTuple):
+    """An insertion. Only one without neighbours has `key`, and `parent`: a type or the name of a root."""
+
+    author: int
+    clock: int
+    end: int
+    kind: int
+    left: ItemId | None = None
+    right: ItemId | None = None
+    parent: ItemId | str | None = None
+    key: str | None = None
+    type: int | None = None
+
+    @property
+    def references(self) -> list[ItemId]:
+        return [each for each in (self.left, self.right, self.parent) if isinstance(each, ItemId)]
 
 
 class YjsUpdate:
-    """A document must have `needs` before the update, and has `adds` after it. Raises ValueError, RecursionError."""
+    """A parsed update. Raises ValueError."""
 
     def __init__(self, data: bytes) -> None:
-        self._data = BytesIO(data)
-        self.needs = Clocks(int)
-        self.adds = Clocks(int)
-        self._used = Clocks(int)
+        self.data = data
+        self._reader = BytesIO(data)
+        #: The strings that have surrogate pairs, with their range in `data`.
+        self._wide_strings: list[tuple[ItemId, str, int, int]] = []
+        self.items: dict[int, list[YjsItem]] = {}
+        #: The start and end of the deleted ranges, by author.
+        self.deletions: defaultdict[int, list[tuple[int, int]]] = defaultdict(list)
         for _ in range(self._number()):
-            count = self._number()
-            author = self._number()
-            start = self._number()
-            self.needs[author] = start
-            self.adds[author] = start + sum(self._item() for _ in range(count))
-        #: Sorts the updates of one author.
-        self.start = sum(self.needs.values())
-        for _ in range(self._number()):  # deletions
+            self._read_items()
+        for _ in range(self._number()):
             author = self._number()
             for _ in range(self._number()):
-                self._use(author, self._number() + self._number())
-        self.needs.update({author: end for author, end in self._used.items() if end > self.adds.get(author, 0)})
+                start = self._number()
+                self.deletions[author].append((start, _checked_end(start, self._number())))
 
-    def _use(self, author: int, end: int) -> None:
-        self._used[author] = max(self._used[author], end)
+    def needs(self) -> dict[int, int]:
+        """The clocks that a document must have reached before this update."""
+        used = defaultdict[int, int](int)
+        for items in self.items.values():
+            for author, clock in (reference for item in items for reference in item.references):
+                used[author] = max(used[author], clock + 1)
+        for author, ranges in self.deletions.items():
+            used[author] = max(used[author], *(end for _, end in ranges))
+        starts = {author: items[0].clock for author, items in self.items.items()}
+        return starts | {
+            author: end for author, end in used.items() if author not in starts or end > self.items[author][-1].end
+        }
 
-    def _item(self) -> int:
-        """Read an insertion and return its length."""
+    def cuts(self) -> Iterator[tuple[int, int]]:
+        """The authors and clocks at which this update may split an item."""
+        for author, items in self.items.items():
+            yield from ((author, items[0].clock), (author, items[-1].end))
+            yield from ((item.left.author, item.left.clock + 1) for item in items if item.left)
+            yield from (item.right for item in items if item.right)
+        for author, ranges in self.deletions.items():
+            yield from ((author, clock) for both in ranges for clock in both)
+
+    def without_cut_pairs(self, cuts: Mapping[int, Sequence[int]]) -> bytes:
+        """The update with two U+FFFD for each surrogate pair that one of the sorted `cuts` splits.
+
+        Yjs does this when it splits a string. pycrdt keeps the character whole, and then miscounts the clocks.
+        """
+        parts = []
+        copied = 0
+        for (author, clock), text, start, end in self._wide_strings:
+            units = bytearray(text.encode("utf-16-be"))
+            clocks = cuts.get(author, ())
+            for cut in clocks[bisect_right(clocks, clock) : bisect_left(clocks, clock + len(units) // 2)]:
+                at = 2 * (cut - clock)
+                if 0xDC <= units[at] <= 0xDF:
+                    units[at - 2 : at + 2] = b"\xff\xfd\xff\xfd"
+            if (changed := units.decode("utf-16-be")) != text:
+                parts += [self.data[copied:start], encode_number(len(changed.encode())), changed.encode()]
+                copied = end
+        return b"".join([*parts, self.data[copied:]])
+
+    def has_content_in(self, deletions: Mapping[int, Sequence[tuple[int, int]]]) -> bool:
+        """Whether the update still has the content of something in these sorted ranges."""
+        for author, items in self.items.items():
+            ranges = deletions.get(author, ())
+            for item in items:
+                before = bisect_left(ranges, (item.end,))
+                if item.kind not in (COLLECTED, DELETED) and before and ranges[before - 1][1] > item.clock:
+                    return True
+        return False
+
+    def _read_items(self) -> None:
+        count = self._number()
+        author = self._number()
+        clock = self._number()
+        if author in self.items or not count:
+            raise ValueError("an author must have one list of items")
+        items = self.items[author] = []
+        for _ in range(count):
+            items.append(self._item(ItemId(author, clock)))
+            clock = items[-1].end
+
+    def _item(self, id: ItemId) -> YjsItem:
         (info,) = self._bytes(1)
         kind = info & KIND
-        neighbours = (info & (HAS_LEFT | HAS_RIGHT)).bit_count()
-        if kind == COLLECTED:
-            return self._number()
-        if not neighbours and self._number() == 1:
-            self._string()  # the name of a root
-        else:
-            for _ in range(neighbours or 1):  # without neighbours, its parent
-                self._use(self._number(), self._number() + 1)
-        if not neighbours and info & HAS_KEY:
-            self._string()
-        return self._content(kind)
+        if info == COLLECTED:
+            return YjsItem(*id, _checked_end(id.clock, self._number()), kind)
+        left = self._id() if info & HAS_LEFT else None
+        right = self._id() if info & HAS_RIGHT else None
+        parent: ItemId | str | None = None
+        key = None
+        if left is None and right is None:
+            parent = self._string() if self._flag() else self._id()
+            key = self._string() if info & HAS_KEY else None
+        if kind == TYPE:
+            return YjsItem(*id, _checked_end(id.clock, 1), kind, left, right, parent, key, self._type())
+        return YjsItem(*id, _checked_end(id.clock, self._content(id, kind)), kind, left, right, parent, key)
 
-    def _content(self, kind: int) -> int:
-        if kind == DELETED:
-            return self._number()
-        if kind == STRING:
-            return len(self._string().decode().encode("utf-16-le")) // 2
-        length = 1
-        if kind == VALUES:
-            for _ in range(length := self._number()):
-                self._value()
-        elif kind in (BINARY, EMBED, FORMAT):
-            for _ in range(2 if kind == FORMAT else 1):
-                self._string()
-        elif kind != TYPE:
-            raise ValueError(f"a text cannot have content of kind {kind}")
-        elif self._number() in (XML_ELEMENT, XML_HOOK):
+    def _type(self) -> int:
+        found = self._number()
+        if found > XML_TEXT or found == XML_HOOK:
+            raise ValueError(f"a text cannot have a type of kind {found}")
+        if found == XML_ELEMENT:
             self._string()
+        return found
+
+    def _content(self, id: ItemId, kind: int) -> int:
+        """Read the content of an item, and return its length."""
+        length = 1
+        if kind == DELETED:
+            length = self._number()
+        elif kind == STRING:
+            start = self._reader.tell()
+            text = self._string()
+            length = len(text.encode("utf-16-be")) // 2
+            if length > len(text):
+                self._wide_strings.append((id, text, start, self._reader.tell()))
+        elif kind == VALUES:
+            for _ in range(length := self._number()):
+                self._value(1)
+        elif kind == BINARY:
+            self._bytes(self._number())
+        elif kind in (EMBED, FORMAT):
+            if kind == FORMAT:
+                self._string()
+            self._json()
+        else:
+            raise ValueError(f"a text cannot have content of kind {kind}")
         return length
 
-    def _value(self) -> None:
+    def _json(self) -> None:
+        try:
+            msgspec.json.decode(self._string())
+        except (msgspec.DecodeError, RecursionError) as problem:
+            raise ValueError(f"invalid formatting: {problem}") from None
+
+    def _value(self, depth: int) -> None:
         (tag,) = self._bytes(1)
         if tag in SIZES:
             self._bytes(SIZES[tag])
         elif tag == INTEGER:
             self._number()
-        elif tag in (BYTES, TEXT):
+        elif tag == BYTES:
+            self._bytes(self._number())
+        elif tag == TEXT:
             self._string()
-        elif tag in (ARRAY, OBJECT):
+        elif tag in (ARRAY, OBJECT) and depth < MAX_DEPTH:
             for _ in range(self._number()):
                 if tag == OBJECT:
                     self._string()
-                self._value()
+                self._value(depth + 1)
         else:
-            raise ValueError(f"unknown tag {tag}")
+            raise ValueError(f"a value has the unknown tag {tag}, or is nested too deeply")
 
-    def _string(self) -> bytes:
-        return self._bytes(self._number())
+    def _id(self) -> ItemId:
+        return ItemId(self._number(), self._number())
+
+    def _flag(self) -> bool:
+        if (number := self._number()) > 1:
+            raise ValueError("a flag must be 0 or 1")
+        return number == 1
+
+    def _string(self) -> str:
+        return self._bytes(self._number()).decode()
 
     def _number(self) -> int:
         number = 0
         for shift in range(0, 56, 7):
             (byte,) = self._bytes(1)
             number |= (byte & 0x7F) << shift
-            if byte < 0x80:
+            if byte < 0x80 and number <= MAX_NUMBER:
                 return number
         raise ValueError("a number is too large")
 
     def _bytes(self, count: int) -> bytes:
-        if len(found := self._data.read(count)) < count:
+        if len(found := self._reader.read(count)) < count:
             raise ValueError("the update ends too early")
         return found
+
+
+def _checked_end(clock: int, length: int) -> int:
+    if not 0 < length <= MAX_CLOCK - clock:
+        raise ValueError("a range is empty or too long")
+    return clock + length
+
+
+def encode_number(number: int) -> bytes:
+    return bytes([number & 0x7F | 0x80]) + encode_number(number >> 7) if number > 0x7F else bytes([number])
+
+
+def state_after(updates: Sequence[YjsUpdate]) -> bytes:
+    """The encoded state vector of a document that has these updates."""
+    clocks = defaultdict[int, int](int)
+    for update in updates:
+        for author, items in update.items.items():
+            clocks[author] = max(clocks[author], items[-1].end)
+    return b"".join(map(encode_number, [len(clocks), *(number for both in clocks.items() for number in both)]))

@@ -14,6 +14,7 @@ from ..schema.contract_table import Table
 from ..sql_syntax import quoted
 from . import row_sql
 from .stored_tables import StoredTable
+from .text_limits import check_text_limits
 from .touched_rows import TouchedRow, TouchedRows
 from .wire_format import encode_key
 
@@ -160,6 +161,8 @@ class RowChecks:
         if {change.op for change in changes} - {"u"}:
             self._check_lengths()
         self._check_trees()
+        if self._contract.shared_texts:
+            check_text_limits(self._connection, self._contract, changes)
 
     def _read_rows(self, shape: StoredTable, keys: list[Value]) -> dict[Key, Row]:
         found: dict[Key, Row] = {}

@@ -16,7 +16,10 @@ from pycrdt import Doc, Text
 
 from sharelite.app import create_app
 from sharelite.auth import Identity
+from sharelite.catalog import text_compaction
 from sharelite.names import BEING_IMPORTED
+from sharelite.project.yjs_update import encode_number
+from sharelite.sync.text_limits import MAX_BYTES
 from tests.support.http_project import HttpProject, error
 from tests.support.import_export import export_bytes
 from tests.support.in_process_cluster import in_process_cluster
@@ -119,6 +122,9 @@ def test_the_leader_compacts_what_was_typed_at_any_node(tmp_path: Path) -> None:
             plan.do(change)
         for plan in plans:
             wait_for(plan, "abc")
+        for plan, word in zip(plans, "def", strict=True):  # Y626
+            plan.do(*typed(word))
+            assert word in plan.get("export", format="json")["note"][0]["body"]
 
 
 def test_a_csv_export_has_the_updates(plan: HttpProject) -> None:  # Y1
@@ -200,21 +206,78 @@ def test_a_contract_change_reports_what_only_the_updates_have(
     assert report["losses"] == ([f"{UPDATES}: 1 row with {lost} cannot be kept"] if lost else [])
 
 
-def varint(number: int) -> bytes:
-    return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + varint(number >> 7)
+def deeply_nested(depth: int = 1_000) -> bytes:
+    inner = b"".join(b"\x07\x00\x01" + encode_number(parent) + b"\x00" for parent in range(depth - 1))
+    return b"\x01" + encode_number(depth) + b"\x01\x00\x07\x01\x01a\x00" + inner + b"\x01\x01\x01\x00\x01"
 
 
-def deeply_nested(depth: int = 100_000) -> bytes:
-    """An update that nests arrays and deletes the outermost one, which overflows the stack of pycrdt."""
-    inner = b"".join(b"\x07\x00\x01" + varint(parent) + b"\x00" for parent in range(depth - 1))
-    return b"\x01" + varint(depth) + b"\x01\x00\x07\x01\x01a\x00" + inner + b"\x01\x01\x01\x00\x01"
-
-
-def test_hostile_updates_are_deleted_and_the_others_kept(
-    plan: HttpProject, caplog: pytest.LogCaptureFixture
-) -> None:  # Y4
+def test_hostile_updates_are_deleted_and_the_others_kept(plan: HttpProject) -> None:  # Y4
     first, second = typed("one", " two")
     plan.do(first, *map(update, (b"", b"junk", b"\x01\xff\xff\xff\xff\x0f\x01\x00", deeply_nested())), second)
     wait_for(plan, "one two")
     assert plan.rows(f'SELECT length(data) < 100 FROM "{UPDATES}"') == [[1]]
-    assert "ProcessEnded" in caplog.text
+
+
+def slow_update(count: int = 100_000) -> bytes:
+    """Many authors insert at the same place. Ordering them takes pycrdt minutes."""
+    authors = (b"\1" + encode_number(1000 + author) + b"\0\4\1\4text\1x" for author in range(count))
+    return encode_number(count) + b"".join(authors) + b"\0"
+
+
+def test_a_slow_text_does_not_hold_up_other_projects(tmp_path: Path) -> None:  # Y627
+    with ServerThread(tmp_path) as server:
+        slow, other = HttpProject(server, contract()), HttpProject(server, contract())
+        slow.do(["i", "note", ["n"], {}], update(slow_update()))
+        other.do(["i", "note", ["n"], {}])
+        for change, value in zip(typed("a", "b"), ("a", "ab"), strict=True):
+            other.do(change)
+            wait_for(other, value)
+        assert slow.rows(f'SELECT compacted FROM "{UPDATES}"') == [[None]]
+
+
+@pytest.mark.long
+def test_an_update_that_blocks_the_process_is_deleted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # Y4
+    monkeypatch.setattr(text_compaction, "STEP_SECONDS", 10.0)
+    with ServerThread(tmp_path) as server:
+        plan = HttpProject(server, contract())
+        plan.do(["i", "note", ["n"], {}], update(slow_update()), *typed("one"))
+        wait_for(plan, "one")
+
+
+def test_typing_beyond_the_limit_is_rejected_but_deleting_is_not(plan: HttpProject) -> None:  # Y621
+    insert = f"INSERT INTO \"{UPDATES}\" VALUES ('n', ?, zeroblob(?), NULL)"
+
+    def store(*sizes: int) -> Any:
+        statements = [{"sql": insert, "params": [str(at), size]} for at, size in enumerate(sizes)]
+        return plan.http.post(f"{plan.at}/sql", json={"statements": statements})
+
+    assert error(store(MAX_BYTES // 2, MAX_BYTES // 2))[1] == "too_large"
+    _, waiting, small = typed("missing", "x" * (MAX_BYTES - 200), "!" * 1000)
+    plan.do(waiting)
+    plan.do(small)
+    assert error(store(100_000))[1] == "too_large"
+
+
+def test_copies_have_the_latest_typing_and_not_what_was_deleted(
+    server: ServerThread, plan: HttpProject
+) -> None:  # Y620, Y626
+    one, two, three, four = typed("one", " hunter2", " three", " four")
+    plan.do(one)
+    assert plan.get("export", format="json")["note"][0]["body"] == "one"
+    plan.do(two)
+    other = fork(server, plan)
+    assert other.rows("SELECT body FROM note") == [["one hunter2"]]
+    other.do(three)
+    plan.http.post(f"{plan.at}/merge", json={"from": other.id}).raise_for_status()
+    assert plan.rows("SELECT body FROM note") == [["one hunter2 three"]]
+    plan.do(four)
+    version = plan.http.post(f"{plan.at}/versions", json={"name": "final"}).json()["version"]
+    assert plan.get("export", format="json", version=version)["note"][0]["body"].endswith("four")
+    plan.do(["u", "note", ["n"], {"body": "one"}])
+    assert b"hunter2" not in export_bytes(plan.http, plan.id, "db")
+
+
+def test_a_long_text_waits_for_a_longer_pause() -> None:  # Y628
+    paused = time.monotonic() - 2 * text_compaction.PAUSE_SECONDS
+    assert text_compaction.TextChange(paused, paused).is_due
+    assert not text_compaction.TextChange(paused, paused, slowdown=text_compaction.MAX_SLOWDOWN).is_due

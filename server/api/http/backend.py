@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from ...backup.restore_service import RestoreService
     from ...catalog.catalog import Catalog
     from ...catalog.catalog_records import ContractRecord, ProjectRecord
+    from ...catalog.text_compaction import TextCompaction
     from ...cluster.replication.cluster_node import ClusterNode
     from ...project.project import Project
     from ...transfer.export_service import ExportService
@@ -61,6 +62,7 @@ class Backend:
         node: ClusterNode | None,
         imports: ImportService,
         exports: ExportService,
+        texts: TextCompaction,
         backup: Backup | None,
     ) -> None:
         self.catalog = catalog
@@ -71,6 +73,7 @@ class Backend:
         self.node = node
         self.imports = imports
         self.exports = exports
+        self.texts = texts
         self.snapshot_stores = catalog.snapshot_stores
         self.signer = signer
         self.backup = backup

@@ -59,7 +59,9 @@ async def export(request: Request) -> Response:
         if form == "csv" and len(project.contract.tables) != 1:
             form = "zip"
         extension, media_type = FORMATS[form]
-        if at is not None:
+        if at is None:
+            await server.texts.flush(project)
+        else:
             await project.history.resolve_version(at)
         skipped_header: dict[str, str] = {}
         if form == "ndjson":

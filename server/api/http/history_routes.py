@@ -153,6 +153,8 @@ async def list_named_versions(call: ProjectCall) -> NamedVersions:
 async def name_version(call: ProjectCall, body: NewName) -> NamedVersion:
     """Name the current or an earlier version."""
     async with call.project() as project:
+        if body.version is None:
+            await call.server.texts.flush(project)
         named = await project.history.name_version(valid_name(body.name), call.user, body.version)
     logger.info("version named", extra={"project": call.record.id, "user": call.user, "version": named.version})
     call.created(f"/v1/projects/{call.record.id}/versions/{named.id}")
@@ -205,6 +207,8 @@ async def merge(call: ProjectCall, body: MergeRequest) -> MergeInfo:
     id = mutation_id(body.id)
     tag = valid_tag(body.tag)
     async with call.project() as project, catalog.hold(other.id) as source:
+        for each in (project, source):
+            await call.server.texts.flush(each)
         done = await project_merge.merge(
             project,
             source,

@@ -194,8 +194,10 @@ async def _create(call: RouteCall, new: NewProject, request: str | None) -> Proj
     record = await server.catalog.find(origin.project)
     server.authorizer.require_project_role(call.identity, record, "reader")
     version = origin.version
-    if version is not None:
-        async with server.catalog.hold(record.id) as project:
+    async with server.catalog.hold(record.id) as project:
+        if version is None:
+            await server.texts.flush(project)
+        else:
             version = await project.history.resolve_version(version)
     return await server.catalog.fork(record.id, version, new.name, call.user, new.public, request)
 
