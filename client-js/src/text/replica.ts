@@ -7,9 +7,11 @@ import { sqlOf } from '../contract/contract-schema.js';
 import { cellSql, where } from '../contract/read-statements.js';
 import type { Table } from '../contract/model.js';
 import type { Cell, DraftId } from '../core/core-types.js';
+import { invalid } from '../errors.js';
 import type { LeafPlace } from '../paths/place.js';
 import type { StoreInternals } from '../store/internals.js';
 import { firstUpdate, readContent } from './content.js';
+import { TextStructure } from './structure.js';
 
 /** Functions that read updates, by row id. */
 type Updates = Map<string, () => Uint8Array>;
@@ -22,6 +24,11 @@ export class Replica {
   first: (() => Uint8Array) | undefined;
   /** The ids of the rows that the document contains. */
   applied = new Set<string>();
+  /** The same with the rows that wait or are invalid. */
+  private seen = new Set<string>();
+  private structure = this.newStructure();
+  /** Whether the document has an edit that no row has. */
+  hasDiscardedEdit = false;
 
   /** `gc`: whether the document discards deleted text. `kind`: by default, the first one that the contract declares. */
   constructor(
@@ -58,12 +65,64 @@ export class Replica {
   /** Applies new rows. Yjs cannot remove an update, so `doc` is replaced if it has more than the rows do. */
   refresh(drafts: readonly DraftId[] = []): void {
     const updates = this.read(drafts);
-    if ([...this.applied].every((id) => updates.has(id))) return applyUpdates(this.doc, updates, this.applied, this);
+    if (!this.hasDiscardedEdit && [...this.seen].every((id) => updates.has(id))) {
+      this.apply(this.doc, updates);
+      return;
+    }
     const fresh = new Y.Doc({ gc: this.gc });
-    applyUpdates(fresh, updates, (this.applied = new Set()));
-    if (contains(Y.snapshot(fresh), Y.snapshot(this.doc)))
-      Y.applyUpdate(this.doc, Y.encodeStateAsUpdate(fresh, Y.encodeStateVector(this.doc)), this);
+    this.applied = new Set();
+    this.seen = new Set();
+    this.structure = this.newStructure();
+    this.hasDiscardedEdit = false;
+    this.apply(fresh, updates);
+    const catchUp = (): void => {
+      Y.applyUpdate(this.doc, Y.encodeStateAsUpdate(fresh, Y.encodeStateVector(this.doc)));
+      // Two updates can claim the same clocks for different characters. The server's choice counts.
+      if (this.value !== readContent(fresh, this.isRich)) this.doc = fresh;
+    };
+    if (contains(Y.snapshot(fresh), Y.snapshot(this.doc))) Y.transact(this.doc, catchUp, this, false);
     else this.doc = fresh;
+  }
+
+  /** Registers an edit of the document that becomes the row `id`. Throws StoreError if the server would delete it. */
+  addEdit(id: string, update: Uint8Array): void {
+    this.seen.add(id);
+    this.applied.add(id);
+    this.structure.add(new Map([[id, update]]), (_, error) => {
+      throw invalid(`${this.path} cannot store this edit: ${(error as Error).message}`);
+    });
+  }
+
+  /** The next refresh removes the edits of the document that are not stored. */
+  discardEdits(): void {
+    this.hasDiscardedEdit = true;
+  }
+
+  private newStructure(): TextStructure {
+    return new TextStructure((root) => {
+      if (this.isRich) return root === 'default' ? 'blocks' : 'other';
+      return root === 'text' ? 'characters' : 'other';
+    });
+  }
+
+  /** Applies the updates that are not in `seen`. Those that build on missing ones have to wait. */
+  private apply(doc: Y.Doc, updates: Updates): void {
+    const added = new Map([...updates].filter(([id]) => !this.seen.has(id)).map(([id, read]) => [id, read()]));
+    if (added.size === 0) return;
+    for (const id of added.keys()) this.seen.add(id);
+    const skip = (id: string, error: unknown): void =>
+      console.warn(`sharelite: skipped the invalid update ${id} of a shared text: ${String(error)}`);
+    const applyAll = (): void => {
+      for (const [id, data] of this.structure.add(added, skip)) {
+        this.applied.add(id);
+        try {
+          Y.applyUpdate(doc, data);
+        } catch (error) {
+          skip(id, error);
+        }
+      }
+    };
+    Y.transact(doc, applyAll, this, false);
   }
 
   /** Leaves out all other drafts: an edit that builds on one would be lost if it is cancelled. */
@@ -112,62 +171,6 @@ export class Replica {
       updates.set(`value ${value}`, (this.first = () => firstUpdate(value, this.isRich)));
     return updates;
   }
-}
-
-/** Applies the updates that are not in `applied`, and adds them to it. Those that build on missing ones have to wait. */
-function applyUpdates(doc: Y.Doc, updates: Updates, applied: Set<string>, origin?: unknown): void {
-  const unlessInvalid = (id: string, action: () => void): void => {
-    try {
-      action();
-    } catch (error) {
-      applied.add(id);
-      console.warn(`sharelite: skipped the invalid update ${id} of a shared text: ${String(error)}`);
-    }
-  };
-  const added: (Dependencies & { id: string; data: Uint8Array })[] = [];
-  for (const [id, read] of updates) {
-    if (applied.has(id)) continue;
-    const data = read();
-    unlessInvalid(id, () => added.push({ id, data, ...dependenciesOf(data) }));
-  }
-  if (added.length === 0) return;
-  added.sort((one, other) => one.start - other.start);
-  Y.transact(
-    doc,
-    () => {
-      for (let before = -1; before < applied.size; ) {
-        before = applied.size;
-        for (const { id, data, needs } of added) {
-          // Yjs would apply the deletions of a waiting update without its insertions.
-          if (applied.has(id) || needs.some(([client, clock]) => clock > Y.getState(doc.store, client))) continue;
-          applied.add(id);
-          unlessInvalid(id, () => Y.applyUpdate(doc, data));
-        }
-      }
-    },
-    origin,
-    false,
-  );
-}
-
-/** `needs`: the state that a document must have before an update. `start` sorts the updates of one author. */
-interface Dependencies {
-  needs: (readonly [client: number, clock: number])[];
-  start: number;
-}
-
-function dependenciesOf(update: Uint8Array): Dependencies {
-  const { from, to } = Y.parseUpdateMeta(update);
-  const { structs, ds } = Y.decodeUpdate(update);
-  const neighbours = structs.flatMap((item) =>
-    item instanceof Y.Item ? [item.origin, item.rightOrigin, item.parent] : [],
-  );
-  const used = [
-    ...neighbours.filter((id) => id instanceof Y.ID).map(({ client, clock }) => [client, clock + 1] as const),
-    ...[...ds.clients].flatMap(([client, ranges]) => ranges.map(({ clock, len }) => [client, clock + len] as const)),
-  ];
-  const start = [...from.values()].reduce((sum, clock) => sum + clock, 0);
-  return { needs: [...from, ...used.filter(([client, end]) => end > (to.get(client) ?? 0))], start };
 }
 
 /** Whether `whole` has all insertions and deletions of `part`. */

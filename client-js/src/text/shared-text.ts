@@ -1,6 +1,6 @@
 /** An open shared text: stores each change of its Yjs document as a row (SPEC Y). */
 import * as Y from 'yjs';
-import type { Draft, PathOf, Registered, Store, Tag, Transaction, Unsubscribe, ValueAt } from '../api.js';
+import type { Draft, PathOf, Registered, Rejection, Store, Tag, Transaction, Unsubscribe, ValueAt } from '../api.js';
 import { quoted } from '../capture/quote-sql.js';
 import type { Table } from '../contract/model.js';
 import { pastOverlays } from '../drafts/overlay.js';
@@ -10,10 +10,14 @@ import type { LeafPlace } from '../paths/place.js';
 import { Callbacks } from '../callbacks.js';
 import type { LocalDraft } from '../store/draft.js';
 import { internalsOf, type StoreInternals } from '../store/internals.js';
-import { readContent, writeContent } from './content.js';
+import { compactedId, readContent, writeContent } from './content.js';
+import { droppedNodes, isAutomatic, liveItem, type DroppedNode } from './editor-updates.js';
 import { Replica } from './replica.js';
 import { textUndoOf, type TextUndo } from './text-undo.js';
 import { unsentTypingOf, type UnsentTyping } from './unsent-typing.js';
+
+/** The tag of the commits with which the server deletes updates that it cannot merge. */
+const DISCARD_TAG = 'text-discarded';
 
 /** The path of a property that holds a text. */
 export type TextPath<P, K extends string> = PathOf<P, K> &
@@ -31,16 +35,23 @@ export interface TextOptions<P = Registered> {
 export interface SharedText {
   /** The current text without formatting. The property itself follows after a pause in typing. */
   readonly value: string;
-  /** Whether the user may not write here, or the text does not exist. */
+  /** Whether the user may not write here, the text does not exist, or it has `unsupported` content. */
   readonly readOnly: boolean;
-  /** Replaces the text. A rich text loses its formatting. Throws StoreError if the text is read-only. */
+  /**
+   * The names of the nodes that a connected editor cannot show, usually because its schema is older than the text;
+   * `formatting` for an unknown mark. They stay in the text, which is read-only here until they are gone.
+   */
+  readonly unsupported: readonly string[];
+  /** Changes the words that differ; the rest keeps its formatting. Throws StoreError if the text is read-only. */
   set(value: string): void;
-  /** Calls back when `value` or `readOnly` may have changed. */
+  /** Deletes the `unsupported` content for all users. Throws StoreError if the user may not write here. */
+  deleteUnsupported(): void;
+  /** Calls back when `value`, `readOnly` or `unsupported` may have changed. */
   subscribe(callback: () => void): Unsubscribe;
   /**
    * Connects an editor to the Yjs document: `getText('text')` of a plain text, `getXmlFragment('default')` of a rich one.
    * `connect` returns a function that disconnects it. A rollback, a rejection or a cancelled draft replaces the document;
-   * then `connect` is called again.
+   * then `connect` is called again. That also happens when `unsupported` content makes the text read-only.
    */
   bind(connect: (doc: Y.Doc) => () => void): Unsubscribe;
   /** Disconnects all editors and subscribers. */
@@ -70,6 +81,16 @@ export class OpenText implements SharedText {
   private place: LeafPlace | undefined;
   /** At the last refresh. */
   private status = { version: 0, pending: 0 };
+  /**
+   * What editors get after they have changed a read-only text. It follows the replica, and its own changes are never
+   * stored. Reverting them instead would not end, because a new editor makes the same change again.
+   */
+  private copy: Y.Doc | undefined;
+  private needsCopy = false;
+  private dropped: DroppedNode[] = [];
+  private canWrite = false;
+  private isDiscardedByServer = false;
+  private isConnecting = false;
   private isPaused = false;
   private isBusy = false;
   private isClosed = false;
@@ -88,11 +109,21 @@ export class OpenText implements SharedText {
     this.observe();
     this.refresh();
     // One of these events follows each change of rows. Unlike a query, they also work after a rename.
-    this.cleanup = [store.on('status', () => this.refresh()), store.on('drafts', () => this.refresh())];
+    this.cleanup = [
+      store.on('status', () => this.refresh()),
+      store.on('drafts', () => this.refresh()),
+      this.internals.onCommits((commits) => {
+        this.isDiscardedByServer ||= commits.some(({ tag }) => tag === DISCARD_TAG);
+      }),
+    ];
   }
 
   get value(): string {
     return this.replica.value;
+  }
+
+  get unsupported(): string[] {
+    return [...new Set(this.dropped.map(({ name }) => name))];
   }
 
   set(value: string): void {
@@ -100,15 +131,33 @@ export class OpenText implements SharedText {
     if (value !== this.value) writeContent(this.replica.doc, this.replica.isRich, value);
   }
 
+  deleteUnsupported(): void {
+    this.refresh();
+    if (!this.canWrite || this.isClosed) throw new StoreError('forbidden', `${this.path} is read-only or closed`);
+    const { doc } = this.replica;
+    this.readOnly = false;
+    doc.transact((transaction) => {
+      for (const { id } of this.dropped) liveItem(doc, id)?.delete(transaction);
+    }, this);
+  }
+
   subscribe(callback: () => void): Unsubscribe {
     return this.changed.add(callback);
   }
 
   bind(connect: (doc: Y.Doc) => () => void): Unsubscribe {
-    let disconnect = connect(this.replica.doc);
+    const connectNow = (): (() => void) => {
+      this.isConnecting = true;
+      try {
+        return connect(this.copy ?? this.replica.doc);
+      } finally {
+        this.isConnecting = false;
+      }
+    };
+    let disconnect = connectNow();
     const reconnect = (): void => {
       disconnect();
-      disconnect = connect(this.replica.doc);
+      disconnect = connectNow();
     };
     const unbind = (): void => cleanup.splice(0).forEach((one) => one());
     const cleanup = [this.replaced.add(reconnect), this.closing.add(unbind), () => disconnect()];
@@ -142,43 +191,96 @@ export class OpenText implements SharedText {
     return table;
   }
 
-  private observe(): void {
-    const { doc } = this.replica;
-    doc.on('update', (update, origin) => {
-      if (this.isClosed || doc !== this.replica.doc) return;
-      if (origin !== this.replica) this.write(update);
+  /** Whether an editor is only displaying the document, so that a change is not an edit of the user. */
+  private get isDisplaying(): boolean {
+    return this.isConnecting || this.isBusy;
+  }
+
+  private observe(doc = this.replica.doc): void {
+    const automatic = new WeakSet<Y.Transaction>();
+    doc.on('afterTransaction', (transaction) => {
+      if (!transaction.local || (doc !== this.replica.doc && doc !== this.copy)) return;
+      const dropped = droppedNodes(transaction);
+      if (dropped.length > 0) this.keepDropped(dropped);
+      if (this.readOnly && isAutomatic(transaction)) automatic.add(transaction);
+    });
+    doc.on('update', (update, origin, _, transaction) => {
+      if (this.isClosed || (doc !== this.replica.doc && doc !== this.copy)) return;
+      if (origin !== this.replica) {
+        if (this.readOnly || doc === this.copy) this.refuse(doc, automatic.has(transaction) || this.isDisplaying);
+        else this.write(update);
+      } else if (this.copy !== undefined && doc !== this.copy) {
+        Y.applyUpdate(this.copy, update, origin);
+      }
       this.changed.emit();
     });
   }
 
+  private keepDropped(dropped: DroppedNode[]): void {
+    if (this.dropped.length === 0)
+      console.warn(`sharelite: ${this.path} is read-only here: the editor's schema rejects ${dropped[0]!.name}`);
+    this.dropped = [...this.dropped, ...dropped];
+    this.readOnly = true;
+  }
+
   private refresh(): void {
-    if (this.isPaused || this.isBusy) return;
+    if (this.isPaused || this.isBusy || this.isClosed) return;
     // Without an answer or a commit, it was this user who removed the typing.
     const { version, pending } = this.store.status;
     const isRemote = version !== this.status.version || pending < this.status.pending;
     this.status = { version, pending };
-    const { replica, readOnly, drafts } = this;
+    const { replica, readOnly, drafts, dropped, isDiscardedByServer } = this;
     const { doc } = replica;
     const past = pastOverlays.get(this.internals.drafts);
+    this.isDiscardedByServer = false;
     if (this.store.status.connection !== 'closed')
       this.exclusively(() => replica.refresh(past === undefined ? drafts.map(({ core }) => core) : [past]));
     this.place = replica.place ?? this.place;
-    this.readOnly =
-      past !== undefined ||
-      replica.table === undefined ||
-      replica.cell === undefined ||
-      this.place?.node.schema.readOnly === true ||
-      !this.store.canWrite(this.path);
-    if (doc !== replica.doc) {
+    this.canWrite =
+      past === undefined &&
+      replica.table !== undefined &&
+      replica.cell !== undefined &&
+      this.place?.node.schema.readOnly !== true &&
+      this.store.canWrite(this.path);
+    // The document that an editor has just dropped them from is replaced by the next refresh.
+    if (!replica.hasDiscardedEdit) this.dropped = this.dropped.filter(({ id }) => liveItem(replica.doc, id));
+    this.readOnly = !this.canWrite || this.dropped.length > 0;
+    this.needsCopy &&= this.readOnly;
+    const isReplaced = doc !== replica.doc;
+    if (isReplaced) {
       const isLost = Y.getState(replica.doc.store, doc.clientID) < Y.getState(doc.store, doc.clientID);
       const isDrafted = drafts.some(({ changes, lost }) => changes.includes(this.place?.path ?? '') || lost.length > 0);
-      if (isLost && isRemote && isDrafted && this.place)
-        this.unsent.reportLost(this.place, readContent(doc, replica.isRich), doc.guid);
+      if (isLost && ((isRemote && isDrafted) || isDiscardedByServer)) this.reportLost(doc);
       this.observe();
-      this.replaced.emit();
-      doc.destroy();
     }
-    if (doc !== replica.doc || readOnly !== this.readOnly) this.changed.emit();
+    if (isReplaced || (!replica.hasDiscardedEdit && this.needsCopy !== (this.copy !== undefined))) this.reconnect();
+    if (isReplaced) doc.destroy();
+    if (isReplaced || readOnly !== this.readOnly || dropped.length !== this.dropped.length) this.changed.emit();
+  }
+
+  private reconnect(): void {
+    const { copy } = this;
+    this.copy = this.needsCopy ? new Y.Doc() : undefined;
+    if (this.copy !== undefined) {
+      Y.applyUpdate(this.copy, Y.encodeStateAsUpdate(this.replica.doc));
+      this.observe(this.copy);
+    }
+    this.replaced.emit();
+    copy?.destroy();
+  }
+
+  /** Handles a change of a read-only text. */
+  private refuse(doc: Y.Doc, isSilent: boolean): void {
+    const message = `the editor cannot show all of this text (${this.unsupported.join(', ')}); reload the page`;
+    if (!isSilent) this.reportLost(doc, this.canWrite ? { code: 'invalid', message, errors: [] } : undefined);
+    if (doc === this.copy) return;
+    this.needsCopy = true;
+    this.replica.discardEdits();
+    queueMicrotask(() => this.refresh());
+  }
+
+  private reportLost(doc: Y.Doc, reason?: Rejection): void {
+    if (this.place) this.unsent.reportLost(this.place, readContent(doc, this.replica.isRich), doc.guid, reason);
   }
 
   private write(update: Uint8Array): void {
@@ -191,11 +293,12 @@ export class OpenText implements SharedText {
       const { name, columns } = this.requireTable();
       const { key } = replica.place!;
       const sql = `INSERT INTO ${quoted(name)}(${columns.map(quoted).join()}) VALUES (${columns.map(() => '?').join()})`;
-      if (replica.first) t.sql(sql, [...key, newId(), replica.first(), 1]);
+      const first = replica.first?.();
+      if (first) t.sql(sql, [...key, compactedId(first), first, 1]);
       t.sql(sql, [...key, id, update, null]);
     };
-    replica.applied.add(id);
     try {
+      replica.addEdit(id, update);
       if (this.store.status.connection !== 'closed' && !this.unsent.isTracking(this.path)) this.undo.replica(this.path);
       this.exclusively(() =>
         draft ? draft.transact(insert) : this.store.transact(insert, { tag: this.options.tag ?? ('text' as Tag) }),
@@ -204,7 +307,9 @@ export class OpenText implements SharedText {
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       const { code, message, errors } = error;
-      if (this.place) this.unsent.reportLost(this.place, replica.value, replica.doc.guid, { code, message, errors });
+      this.reportLost(replica.doc, { code, message, errors });
+      // Replacing the editor now would repeat this change without end.
+      if (this.isConnecting) return;
     }
     // An editor cannot be updated or replaced in the middle of its own change.
     queueMicrotask(() => this.refresh());

@@ -74,7 +74,7 @@ export class TextUndo {
     if (data === undefined) return typed.slice(0, 1);
     const [, table, key] = typed[0]!;
     const id = newId();
-    replica.applied.add(id);
+    replica.addEdit(id, data);
     return [['i', table, [...key.slice(0, -1), id], row([['data', data]])]];
   }
 }
