@@ -47,7 +47,7 @@ def compact(stored: StoredText, on_read: OnRead) -> Compaction:
     if structure.invalid:
         return Compaction(stored.value, tuple(structure.invalid))
     updates = old | new
-    repaired = _without_cut_pairs(updates)
+    repaired = _repaired(updates)
     doc = _load(repaired, on_read)
     kept = _kept_rows(old, repaired, YjsUpdate(doc.get_update(doc.get_state())))
     if len(kept) == len(updates):
@@ -59,7 +59,7 @@ def compact(stored: StoredText, on_read: OnRead) -> Compaction:
 def _written_value(stored: StoredText, old: Mapping[str, YjsUpdate], on_read: OnRead) -> bytes | None:
     """The update that turns the compacted text into the value of the property, if they differ."""
     if old:
-        doc = _load(_without_cut_pairs(old), on_read)
+        doc = _load(_repaired(old), on_read)
     else:  # the same update as `firstUpdate` of the client, which may be storing it at this moment
         digest = hashlib.sha256(f"{stored.is_rich:d}{stored.value}".encode()).digest()
         doc = Doc(client_id=int.from_bytes(digest[:4]))
@@ -70,11 +70,11 @@ def _written_value(stored: StoredText, old: Mapping[str, YjsUpdate], on_read: On
     return doc.get_update(before)
 
 
-def _without_cut_pairs(updates: Mapping[str, YjsUpdate]) -> dict[str, bytes]:
+def _repaired(updates: Mapping[str, YjsUpdate]) -> dict[str, bytes]:
     cuts = defaultdict[int, list[int]](list)
     for author, clock in sorted({cut for update in updates.values() for cut in update.cuts()}):
         cuts[author].append(clock)
-    return {id: update.without_cut_pairs(cuts) for id, update in updates.items()}
+    return {id: update.as_yjs_applies_it(cuts) for id, update in updates.items()}
 
 
 def _load(updates: Mapping[str, bytes], on_read: OnRead) -> Doc[Any]:

@@ -138,7 +138,11 @@ def _write_text(text: Text | XmlText, value: str) -> None:
 
 def _leaves(root: XmlFragment) -> list[TextLeaf]:
     blocks = [block for block in root.children if isinstance(block, XmlElement)]
-    return [TextLeaf(at, node) for at, block in enumerate(blocks) for node in [*_text_nodes(block)] or [block]]
+    return [
+        leaf
+        for at, block in enumerate(blocks)
+        for leaf in [TextLeaf(at, node) for node in _text_nodes(block)] or [TextLeaf(at, block)]
+    ]
 
 
 def _text_nodes(node: XmlText | XmlElement | XmlFragment) -> Iterator[XmlText]:

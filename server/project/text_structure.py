@@ -113,6 +113,8 @@ class TextStructure:
             for author, count in counts.items():
                 del self._items[author][count:]
             raise
+        for author, count in counts.items():
+            update.orphans += [item for item, within in self._items[author][count:] if within is None]
 
     def _add_next(self, author: int, queues: Mapping[int, deque[YjsItem]]) -> None:
         """Add the next item of an author, after the items of others that it refers to."""

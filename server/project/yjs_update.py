@@ -74,6 +74,10 @@ class YjsUpdate:
         self._reader = BytesIO(data)
         #: The strings that have surrogate pairs, with their range in `data`.
         self._wide_strings: list[tuple[ItemId, str, int, int]] = []
+        #: The range of each item in `data`, by its id.
+        self._ranges: dict[tuple[int, int], tuple[int, int]] = {}
+        #: Items whose neighbour or parent was discarded. `TextStructure` adds them.
+        self.orphans: list[YjsItem] = []
         self.items: dict[int, list[YjsItem]] = {}
         #: The start and end of the deleted ranges, by author.
         self.deletions: defaultdict[int, list[tuple[int, int]]] = defaultdict(list)
@@ -107,22 +111,24 @@ class YjsUpdate:
         for author, ranges in self.deletions.items():
             yield from ((author, clock) for both in ranges for clock in both)
 
-    def without_cut_pairs(self, cuts: Mapping[int, Sequence[int]]) -> bytes:
-        """The update with two U+FFFD for each surrogate pair that one of the sorted `cuts` splits.
+    def as_yjs_applies_it(self, cuts: Mapping[int, Sequence[int]]) -> bytes:
+        """The update with the changes that Yjs makes while it applies it, and pycrdt does not.
 
-        Yjs does this when it splits a string. pycrdt keeps the character whole, and then miscounts the clocks.
+        Yjs discards orphans; pycrdt keeps one that has another neighbour. If one of the sorted `cuts` splits a
+        surrogate pair, Yjs puts U+FFFD for both halves; pycrdt keeps the character whole and miscounts the clocks.
         """
+        patches = [
+            (*self._ranges[item.author, item.clock], bytes([COLLECTED]) + encode_number(item.end - item.clock))
+            for item in self.orphans
+        ]
+        for (author, clock), text, start, end in self._wide_strings:
+            if (changed := _without_cut_pairs(text, clock, cuts.get(author, ()))) != text:
+                patches.append((start, end, encode_number(len(changed.encode())) + changed.encode()))
         parts = []
         copied = 0
-        for (author, clock), text, start, end in self._wide_strings:
-            units = bytearray(text.encode("utf-16-be"))
-            clocks = cuts.get(author, ())
-            for cut in clocks[bisect_right(clocks, clock) : bisect_left(clocks, clock + len(units) // 2)]:
-                at = 2 * (cut - clock)
-                if 0xDC <= units[at] <= 0xDF:
-                    units[at - 2 : at + 2] = b"\xff\xfd\xff\xfd"
-            if (changed := units.decode("utf-16-be")) != text:
-                parts += [self.data[copied:start], encode_number(len(changed.encode())), changed.encode()]
+        for start, end, patch in sorted(patches):
+            if start >= copied:  # otherwise it is the string of an orphan
+                parts += [self.data[copied:start], patch]
                 copied = end
         return b"".join([*parts, self.data[copied:]])
 
@@ -144,7 +150,9 @@ class YjsUpdate:
             raise ValueError("an author must have one list of items")
         items = self.items[author] = []
         for _ in range(count):
+            start = self._reader.tell()
             items.append(self._item(ItemId(author, clock)))
+            self._ranges[author, clock] = start, self._reader.tell()
             clock = items[-1].end
 
     def _item(self, id: ItemId) -> YjsItem:
@@ -243,6 +251,15 @@ class YjsUpdate:
         if len(found := self._reader.read(count)) < count:
             raise ValueError("the update ends too early")
         return found
+
+
+def _without_cut_pairs(text: str, clock: int, cuts: Sequence[int]) -> str:
+    units = bytearray(text.encode("utf-16-be"))
+    for cut in cuts[bisect_right(cuts, clock) : bisect_left(cuts, clock + len(units) // 2)]:
+        at = 2 * (cut - clock)
+        if 0xDC <= units[at] <= 0xDF:
+            units[at - 2 : at + 2] = b"\xff\xfd\xff\xfd"
+    return units.decode("utf-16-be")
 
 
 def _checked_end(clock: int, length: int) -> int:

@@ -22,9 +22,9 @@ export class Replica {
   cell: Cell | undefined;
   /** While the text has no compacted updates: makes the one that must be stored before the first edit. */
   first: (() => Uint8Array) | undefined;
-  /** The ids of the rows that the document contains. */
+  /** The ids of the rows that the document contains, or that are invalid. */
   applied = new Set<string>();
-  /** The same with the rows that wait or are invalid. */
+  /** The same with the rows that wait for another. */
   private seen = new Set<string>();
   private structure = this.newStructure();
   /** Whether the document has an edit that no row has. */
@@ -110,8 +110,10 @@ export class Replica {
     const added = new Map([...updates].filter(([id]) => !this.seen.has(id)).map(([id, read]) => [id, read()]));
     if (added.size === 0) return;
     for (const id of added.keys()) this.seen.add(id);
-    const skip = (id: string, error: unknown): void =>
+    const skip = (id: string, error: unknown): void => {
+      this.applied.add(id);
       console.warn(`sharelite: skipped the invalid update ${id} of a shared text: ${String(error)}`);
+    };
     const applyAll = (): void => {
       for (const [id, data] of this.structure.add(added, skip)) {
         this.applied.add(id);

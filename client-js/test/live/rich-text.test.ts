@@ -223,6 +223,18 @@ describe.concurrent('a rich text', { timeout: 300_000 }, () => {
     expect(ada.store.rejected.list.map(({ reason }) => reason.message)).toEqual([expect.stringContaining('nested')]);
   });
 
+  it('lists typing that the server deletes after it was committed (Y629)', async () => {
+    const { ada } = await createNote('<p>one</p>');
+    await settled(ada);
+    const paragraph = richOf(ada.doc).get(0) as Y.XmlElement;
+    ada.doc.transact(() => {
+      paragraph.setAttribute('deep', JSON.parse('['.repeat(200) + ']'.repeat(200)));
+      (paragraph.get(0) as Y.XmlText).insert(3, ' two');
+    });
+    await eventually(() => expect(ada.text.value).toBe('one'));
+    expect(ada.store.rejected.list.map(({ changes }) => changes[0]!.values)).toEqual([{ body: 'one two' }]);
+  });
+
   it('follows the server if two updates claim the same clocks (Y623)', async () => {
     const { ada } = await createNote('<p>one</p>');
     const claim = (word: string): Uint8Array =>

@@ -139,6 +139,11 @@ def test_an_edit_inside_a_surrogate_pair_spoils_only_that_character(cut: bytes, 
     assert compacted(stored, b"\1\1\3\0\xc4\1\2\1\3\1!\0").value == value
 
 
+def test_an_item_beside_a_discarded_one_is_discarded_as_in_yjs() -> None:  # Y6
+    stored = compacted(EMPTY, typed(Doc(client_id=1), 0, "one"))
+    assert compacted(stored, b"\1\2\2\0\0\1\xc4\2\0\1\0\1x\0").value == "one"
+
+
 def nested(depth: int) -> bytes:
     doc: Doc[Any] = Doc()
     node: XmlFragment | XmlElement = doc.get("default", type=XmlFragment)
