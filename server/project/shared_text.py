@@ -58,7 +58,7 @@ class Compaction(NamedTuple):
 
 def all_texts(contract: Contract, connection: apsw.Connection) -> dict[TextId, bool]:
     """The texts that have updates, and whether some of these are new. In each table, those texts come first."""
-    found = {}
+    found: dict[TextId, bool] = {}
     for name in contract.shared_texts:
         key = row_sql.column_list(contract.tables[name].key[:-1])
         sql = f"SELECT max(compacted IS NOT 1), {key} FROM {quoted(name)} GROUP BY {key} ORDER BY 1 DESC"

@@ -30,7 +30,8 @@ class Replacement(NamedTuple):
 def replacements(old: str, new: str) -> list[Replacement]:
     """The changes that turn `old` into `new`, in order and by word."""
     whole = _trimmed(old, Replacement(0, len(old), new))
-    before, after = TOKEN.findall(old[whole.start : whole.end]), TOKEN.findall(whole.text)
+    before = TOKEN.findall(old[whole.start : whole.end])
+    after = TOKEN.findall(whole.text)
     offsets = list(accumulate(map(len, before), initial=whole.start))
     found = [
         _trimmed(old, Replacement(offsets[gone.start], offsets[gone.stop], "".join(after[come.start : come.stop])))
@@ -82,7 +83,8 @@ def _matches(old: Sequence[str], new: Sequence[str], rounds: int = MAX_ROUNDS) -
     """The positions of a common subsequence."""
     start = _common_length(old, new)
     end = _common_length(old[start:][::-1], new[start:][::-1])
-    before, after = old[start : len(old) - end], new[start : len(new) - end]
+    before = old[start : len(old) - end]
+    after = new[start : len(new) - end]
     middle = _anchors(before, after) if rounds and before and after else []
     for gone, come in list(_gaps(middle, len(before), len(after))) if middle else ():
         inner = _matches(before[gone.start : gone.stop], after[come.start : come.stop], rounds - 1)

@@ -226,7 +226,8 @@ def slow_update(count: int = 100_000) -> bytes:
 
 def test_a_slow_text_does_not_hold_up_other_projects(tmp_path: Path) -> None:  # Y627
     with ServerThread(tmp_path) as server:
-        slow, other = HttpProject(server, contract()), HttpProject(server, contract())
+        slow = HttpProject(server, contract())
+        other = HttpProject(server, contract())
         slow.do(["i", "note", ["n"], {}], update(slow_update()))
         other.do(["i", "note", ["n"], {}])
         for change, value in zip(typed("a", "b"), ("a", "ab"), strict=True):
