@@ -176,8 +176,12 @@ async def create_project(call: RouteCall, body: NewProject) -> ProjectInfo:
 
 
 async def _find_earlier_attempt(call: RouteCall, request: str | None) -> ProjectRecord | None:
-    """The project that an earlier attempt of this request has created, or None."""
-    return None if request is None else await call.server.catalog.find_by_request(call.user, request)
+    """The project that an earlier attempt of this request has created, or None. Raises NotFound if the user has lost
+    access to it since."""
+    record = None if request is None else await call.server.catalog.find_by_request(call.user, request)
+    if record is not None:
+        call.server.authorizer.require_project_role(call.identity, record, "reader")
+    return record
 
 
 async def _create(call: RouteCall, new: NewProject, request: str | None) -> ProjectRecord:

@@ -11,7 +11,7 @@ import logging
 import time
 from collections.abc import AsyncGenerator
 from contextlib import AsyncExitStack, aclosing, suppress
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal, assert_never, get_args
 
 import msgspec
 from msgspec import Struct
@@ -44,6 +44,9 @@ LARGE_CHARACTERS = 64 << 10
 MAX_PREPARED = 1000
 MAX_PREPARED_TEXT = 4 << 20
 SHUTTING_DOWN = "the server is shutting down"
+#: The messages that may follow `hello`.
+RequestType = Literal["sql", "prepare", "finalize", "begin", "commit", "rollback", "auth", "ping"]
+REQUEST_TYPES: tuple[RequestType, ...] = get_args(RequestType)
 
 
 class _SqlMessage(Struct):
@@ -258,7 +261,7 @@ class SqlConnection:
         message = _parse_message(text)
         self._require_role("reader")
         try:
-            match message.type:
+            match _request_type(message):
                 case "sql":
                     await self._sql(message, text)
                 case "prepare":
@@ -279,7 +282,7 @@ class SqlConnection:
                 case "ping":
                     await self._send_message("pong", n=message.n)
                 case other:
-                    raise BadRequest(f"unknown message type {other[:40]!r}")
+                    assert_never(other)
         except RemoteRejection as rejection:
             await self._send_message("error", n=message.n, **rejection.response)
         except ShareliteError as problem:
@@ -440,6 +443,14 @@ class SqlConnection:
     async def _close(self, code: int, reason: str) -> None:
         with suppress(WebSocketDisconnect, RuntimeError):
             await self._websocket.close(code, reason)
+
+
+def _request_type(message: _SqlMessage) -> RequestType:
+    """Raises BadRequest."""
+    for known in REQUEST_TYPES:
+        if message.type == known:
+            return known
+    raise BadRequest(f"unknown message type {message.type[:40]!r}")
 
 
 def _parse_message(text: str) -> _SqlMessage:
