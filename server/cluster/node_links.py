@@ -1,7 +1,7 @@
 """Requests and notifications between cluster nodes, over one websocket in each direction (SPEC K57).
 
-A frame is encrypted msgpack: `[kind, number, name, content]`. Requests from one node reach another in order. Event
-loop's thread.
+The websocket carries TLS (peer_tls.py), in which a frame is msgpack: `[kind, number, name, content]`. Requests from one
+node reach another in order. Event loop's thread.
 """
 
 from __future__ import annotations
@@ -22,16 +22,7 @@ from websockets.frames import CloseCode
 from ..errors import NotProcessed, ShareliteError, TooLarge
 from ..tcp_keepalive import enable_keepalive
 from .cluster_config import CannotListen
-from .peer_encryption import (
-    LENGTH_BYTES,
-    MAX_HANDSHAKE_BYTES,
-    TAG_BYTES,
-    ConnectionRejected,
-    Initiator,
-    Responder,
-    Secrets,
-    Session,
-)
+from .peer_tls import MAX_HANDSHAKE_BYTES, ConnectionRejected, PeerCredentials, PeerSession
 from .raft_port import Member
 
 logger = logging.getLogger(__name__)
@@ -39,6 +30,8 @@ logger = logging.getLogger(__name__)
 #: Largest frame in bytes. A mutation has at most 32 MiB as JSON (SPEC M28), and a short number such as `0.5` takes
 #: more than twice as many bytes in a frame.
 MAX_FRAME = 128 << 20
+#: The same with the overhead of TLS, which is 22 bytes for each 16 KiB.
+MAX_SEALED_FRAME = MAX_FRAME + (1 << 20)
 HANDSHAKE_SECONDS = 5.0
 CONNECT_SECONDS = 3.0
 PING_SECONDS = 2.0
@@ -100,9 +93,11 @@ class RemoteError(ShareliteError):
 class LinkConnection:
     """The link to one other node, reconnected for as long as this node runs."""
 
-    def __init__(self, secrets: Secrets, node: str, address: str, on_connect: list[Callable[[str], None]]) -> None:
+    def __init__(
+        self, credentials: PeerCredentials, node: str, address: str, on_connect: list[Callable[[str], None]]
+    ) -> None:
         self.node = node
-        self._secrets = secrets
+        self._credentials = credentials
         #: Used from the next connection attempt on.
         self.address = address
         self._on_connect = on_connect
@@ -170,8 +165,8 @@ class LinkConnection:
                     socket = await connect(f"ws://{self.address}/", **_OPTIONS)
                 async with socket:
                     enable_keepalive(socket.transport.get_extra_info("socket"), DEAD_SECONDS)
-                    async with asyncio.timeout(HANDSHAKE_SECONDS):
-                        session = await _authenticate(socket, self._secrets, self.node)
+                    session = PeerSession(self._credentials, Member(self.node, 0, "").id)
+                    await _authenticate(socket, session)
                     pause = MIN_RETRY_SECONDS
                     self.rejected = False
                     await self._exchange(socket, session)
@@ -186,7 +181,7 @@ class LinkConnection:
             await asyncio.sleep(pause)
             pause = min(2 * pause, MAX_RETRY_SECONDS)
 
-    async def _exchange(self, socket: ClientConnection, session: Session) -> None:
+    async def _exchange(self, socket: ClientConnection, session: PeerSession) -> None:
         self._outgoing = asyncio.Queue()
         self.up = True
         self.since = time.monotonic()
@@ -218,7 +213,7 @@ class NodeLinks:
 
     def __init__(self, key: bytes, cluster: str, me: str) -> None:
         self.me = me
-        self._secrets = Secrets(key, cluster, Member(me, 0, ""), "link", MAX_FRAME)
+        self._credentials = PeerCredentials(key, cluster, Member(me, 0, ""), "link", MAX_FRAME)
         self._handlers: dict[str, Handler] = {}
         self._links: dict[str, LinkConnection] = {}
         self._server: Server | None = None
@@ -254,7 +249,7 @@ class NodeLinks:
             if (link := self._links.get(node)) is not None:
                 link.address = address
             elif node != self.me:
-                self._links[node] = LinkConnection(self._secrets, node, address, self.on_connect)
+                self._links[node] = LinkConnection(self._credentials, node, address, self.on_connect)
 
     def nodes(self) -> list[str]:
         return list(self._links)
@@ -310,13 +305,10 @@ class NodeLinks:
 
     async def _serve(self, socket: ServerConnection) -> None:
         enable_keepalive(socket.transport.get_extra_info("socket"), DEAD_SECONDS)
-        responder = Responder(self._secrets)
+        session = PeerSession(self._credentials)
         try:
-            async with asyncio.timeout(HANDSHAKE_SECONDS):
-                while responder.session is None:
-                    await socket.send(responder.feed(_frame_bytes(await socket.recv())))
+            node = await _authenticate(socket, session)
             self._unauthenticated.pop(socket, None)
-            socket.protocol.max_message_size = MAX_FRAME
         except (TimeoutError, WebSocketException, ConnectionRejected):
             self._rejected_count += 1
             if (now := time.monotonic()) > self._reported_at + REPORT_SECONDS:
@@ -327,17 +319,15 @@ class NodeLinks:
                 self._reported_at = now
                 self._rejected_count = 0
             return
-        assert responder.peer is not None
-        node = responder.peer.node
         try:
-            await self._receive(socket, node, responder.session)
+            await self._receive(socket, node, session)
         except (WebSocketException, ConnectionRejected) as problem:
             logger.debug("node %s: %s", node, problem)
         finally:
             for listener in self.on_disconnect:
                 listener(node)
 
-    async def _receive(self, socket: ServerConnection, node: str, session: Session) -> None:
+    async def _receive(self, socket: ServerConnection, node: str, session: PeerSession) -> None:
         outgoing: asyncio.Queue[bytes] = asyncio.Queue()
         sender = asyncio.create_task(_send_all(socket, session, outgoing))
         running: set[asyncio.Task[None]] = set()
@@ -389,31 +379,33 @@ class _IncomingConnection(ServerConnection):
 
 _OPTIONS: dict[str, Any] = {
     "compression": None,
-    "max_size": 2 * MAX_HANDSHAKE_BYTES,
+    "max_size": MAX_HANDSHAKE_BYTES,
     "ping_interval": PING_SECONDS,
     "ping_timeout": DEAD_SECONDS,
     "close_timeout": CLOSE_SECONDS,
 }
 
 
-async def _authenticate(socket: ClientConnection, secrets: Secrets, node: str) -> Session:
-    """Authenticate both ends. Raises ConnectionRejected."""
-    initiator = Initiator(secrets, Member(node, 0, "").id)
-    await socket.send(initiator.hello)
+async def _authenticate(socket: ClientConnection | ServerConnection, session: PeerSession) -> str:
+    """Authenticate both ends, and return the name of the other node. Raises ConnectionRejected."""
     try:
-        while initiator.session is None:
-            if answer := initiator.feed(_frame_bytes(await socket.recv())):
-                await socket.send(answer)
+        async with asyncio.timeout(HANDSHAKE_SECONDS):
+            while session.peer is None:
+                if handshake := session.handshake_bytes():
+                    await socket.send(handshake)
+                session.receive(await socket.recv(decode=False))
+            socket.protocol.max_message_size = MAX_SEALED_FRAME
+            if greeting := session.handshake_bytes():
+                await socket.send(greeting)
     except ConnectionClosedOK as closed:
-        if closed.rcvd is not None and closed.rcvd.code == CloseCode.NORMAL_CLOSURE:  # rejected by the other node
+        if closed.rcvd is not None and closed.rcvd.code == CloseCode.NORMAL_CLOSURE:
             raise ConnectionRejected("the other node rejected this one") from None
         raise
-    socket.protocol.max_message_size = MAX_FRAME
-    return initiator.session
+    return session.peer.node
 
 
 async def _send_all(
-    socket: ClientConnection | ServerConnection, session: Session, outgoing: asyncio.Queue[bytes]
+    socket: ClientConnection | ServerConnection, session: PeerSession, outgoing: asyncio.Queue[bytes]
 ) -> None:
     with suppress(WebSocketException):
         while True:
@@ -423,21 +415,13 @@ async def _send_all(
 def _encode_frame(kind: int, number: int, name: str, content: Any) -> bytes:
     """Raises TooLarge, because the other node would close the link, on which other requests wait."""
     frame: bytes = msgpack.packb([kind, number, name, content])
-    if len(frame) + LENGTH_BYTES + TAG_BYTES > MAX_FRAME:
+    if len(frame) > MAX_FRAME:
         raise TooLarge("the message to another node", len(frame), MAX_FRAME)
     return frame
 
 
-def _decode_frame(session: Session, frame: str | bytes) -> Any:
+def _decode_frame(session: PeerSession, frame: str | bytes) -> Any:
     """Decrypt and decode a frame. Raises ConnectionRejected."""
-    plain = session.read_message(_frame_bytes(frame))
-    if plain is None:
-        raise ConnectionRejected("a frame is incomplete")
-    return msgpack.unpackb(plain)
-
-
-def _frame_bytes(frame: str | bytes) -> bytearray:
-    """Raises ConnectionRejected for a text frame."""
-    if isinstance(frame, str):
-        raise ConnectionRejected("a text frame")
-    return bytearray(frame)
+    if isinstance(frame, str) or len(messages := session.receive(frame)) != 1:
+        raise ConnectionRejected("a websocket message must hold exactly one frame")
+    return msgpack.unpackb(messages[0])

@@ -23,7 +23,7 @@ import msgspec
 from ...child_process import SocketWriter
 from ...errors import ShareliteError
 from ...platforms import system
-from ..peer_encryption import Secrets
+from ..peer_tls import PeerCredentials
 from ..raft_port import Member, MembershipRejected, RaftNotLeader, Status
 from . import members, pysyncobj_engine
 from .journal import Journal
@@ -68,7 +68,7 @@ class RaftProcess:
         founders = members.pack(setup.founders) if setup.founders else b""
         identity = JournalIdentity(setup.cluster, setup.me.node, setup.me.incarnation)
         journal = Journal(SystemDisk(), setup.folder, identity, setup.sizes, members.CONFIG, founders)
-        secrets = Secrets(setup.key, setup.cluster, setup.me)
+        secrets = PeerCredentials(setup.key, setup.cluster, setup.me)
         self._transport = Transport(secrets, self._poller, pysyncobj_engine.now)
         self.node = RaftNode(
             setup.me, journal, self._transport, setup.timing, random.Random(), lambda: self._roles.on_leadership_lost()

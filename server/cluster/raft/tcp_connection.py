@@ -19,21 +19,20 @@ MAX_READ = 1 << 20
 
 
 class TcpConnection:
-    """`on_bytes` gets the receive buffer and removes what it has processed. If it raises, or the connection ends, the
-    connection is closed and `on_closed` is called once."""
+    """`on_bytes` gets the received bytes. If it raises, or the connection ends, the connection is closed and
+    `on_closed` is called once."""
 
     def __init__(
         self,
         poller: Poller,
         sock: socket.socket,
-        on_bytes: Callable[[bytearray], None],
+        on_bytes: Callable[[bytes], None],
         on_closed: Callable[[Exception | None], None],
     ) -> None:
         self._poller = poller
         self._sock = sock
         self._on_bytes = on_bytes
         self._on_closed = on_closed
-        self._received = bytearray()
         self._sending: deque[memoryview] = deque()
         self.queued_bytes = 0
         self.connected = False
@@ -102,8 +101,7 @@ class TcpConnection:
                 self.close()
                 return
             received += len(data)
-            self._received += data
-            self._on_bytes(self._received)
+            self._on_bytes(data)
             if len(data) < self.read_size:
                 return
 

@@ -1,7 +1,7 @@
 """TCP connections between the Raft processes of a cluster.
 
-Each node sends on the connections it opened and receives on the ones others opened. Messages are encrypted msgpack
-(peer_encryption.py), delivered completely and in order per connection. Messages lost with a connection are sent again
+Each node sends on the connections it opened and receives on the ones others opened. Messages are msgpack in TLS
+(peer_tls.py), delivered completely and in order per connection. Messages lost with a connection are sent again
 by Raft. An unauthenticated connection is limited to a small handshake and one second.
 """
 
@@ -16,7 +16,7 @@ from dataclasses import dataclass
 
 import msgpack
 
-from ..peer_encryption import ConnectionRejected, Initiator, Responder, Secrets
+from ..peer_tls import ConnectionRejected, PeerCredentials, PeerSession
 from ..raft_port import Member
 from .message_guard import Message
 from .poller import READ, Poller
@@ -44,7 +44,7 @@ class OutgoingConnection:
 
     member: Member
     connection: TcpConnection
-    initiator: Initiator
+    session: PeerSession
     since: float
     progressed_at: float
     up: bool = False
@@ -56,7 +56,7 @@ class IncomingConnection:
     """A connection that another node opened. `peer` is set when it is authenticated."""
 
     connection: TcpConnection
-    responder: Responder
+    session: PeerSession
     since: float
     peer: Member | None = None
     last_received: float = 0.0
@@ -65,7 +65,7 @@ class IncomingConnection:
 class Transport:
     """Runs on one thread, driven by the poller and `tick`. Implements PeerLinks."""
 
-    def __init__(self, credentials: Secrets, poller: Poller, now: Callable[[], float]) -> None:
+    def __init__(self, credentials: PeerCredentials, poller: Poller, now: Callable[[], float]) -> None:
         """Starts to listen immediately, on exactly this node's address. Raises CannotListen."""
         self._credentials = credentials
         self._poller = poller
@@ -97,8 +97,7 @@ class Transport:
         out = self._out.get(peer)
         if out is None or not out.up:
             return
-        assert out.initiator.session is not None
-        out.connection.send(out.initiator.session.seal(msgpack.packb(message)))
+        out.connection.send(out.session.seal(msgpack.packb(message)))
         if out.connection.queued_bytes > MAX_QUEUED_BYTES:
             out.connection.close(ConnectionRejected(f"{out.connection.queued_bytes:,} bytes are waiting for {peer}"))
 
@@ -167,22 +166,23 @@ class Transport:
         except OSError as problem:
             logger.debug("cannot connect to node %s: %s", member.id, problem)
             return
-        initiator = Initiator(self._credentials, member.id)
+        session = PeerSession(self._credentials, member.id)
         connection = TcpConnection(
             self._poller,
             sock,
-            lambda buffer: self._on_outgoing_data(out, buffer),
+            lambda data: self._on_outgoing_data(out, data),
             lambda why: self._on_outgoing_closed(out, why),
         )
-        out = self._out[member.id] = OutgoingConnection(member, connection, initiator, self._now(), self._now())
-        connection.send(initiator.hello)
+        out = self._out[member.id] = OutgoingConnection(member, connection, session, self._now(), self._now())
+        connection.send(session.handshake_bytes())
 
-    def _on_outgoing_data(self, out: OutgoingConnection, buffer: bytearray) -> None:
+    def _on_outgoing_data(self, out: OutgoingConnection, data: bytes) -> None:
         if out.up:
             raise ConnectionRejected("the other end sends data on a connection in the wrong direction")
-        if answer := out.initiator.feed(buffer):
+        out.session.receive(data)
+        if answer := out.session.handshake_bytes():
             out.connection.send(answer)
-        if out.initiator.session is not None:
+        if out.session.peer is not None:
             out.up = True
             self._on_up(out.member.id)
 
@@ -222,18 +222,19 @@ class Transport:
         connection = TcpConnection(
             self._poller,
             sock,
-            lambda buffer: self._on_incoming_data(incoming, buffer),
+            lambda data: self._on_incoming_data(incoming, data),
             lambda why: self._on_incoming_closed(incoming, why),
         )
         connection.connected = True
-        incoming = IncomingConnection(connection, Responder(self._credentials), self._now())
+        incoming = IncomingConnection(connection, PeerSession(self._credentials), self._now())
         self._in.append(incoming)
 
-    def _on_incoming_data(self, incoming: IncomingConnection, buffer: bytearray) -> None:
+    def _on_incoming_data(self, incoming: IncomingConnection, data: bytes) -> None:
+        messages = incoming.session.receive(data)
         if incoming.peer is None:
-            if answer := incoming.responder.feed(buffer):
+            if answer := incoming.session.handshake_bytes():
                 incoming.connection.send(answer)
-            if (peer := incoming.responder.peer) is None:
+            if (peer := incoming.session.peer) is None:
                 return
             for former in [former for former in self._in if former.peer and former.peer.id == peer.id]:
                 former.connection.close()  # a node has one connection
@@ -243,11 +244,11 @@ class Transport:
             self.incarnations[peer.node] = max(peer.incarnation, self.incarnations.get(peer.node, 0))
             if len(self._non_members()) > MAX_NON_MEMBERS:
                 raise ConnectionRejected("too many nodes that are not members")
-        session = incoming.responder.session
-        assert session is not None
-        while not incoming.connection.closed and (plain := session.read_message(buffer)) is not None:
+        for message in messages:
+            if incoming.connection.closed:
+                return
             incoming.last_received = self._now()
-            self._on_message(incoming.peer.id, msgpack.unpackb(plain))
+            self._on_message(incoming.peer.id, msgpack.unpackb(message))
 
     def _on_incoming_closed(self, incoming: IncomingConnection, why: Exception | None) -> None:
         self._in.remove(incoming)

@@ -17,120 +17,26 @@ from typing import Any
 import msgpack
 import pytest
 
-from sharelite.cluster.peer_encryption import (
-    HELLO_BYTES,
-    MAGIC,
-    MAX_RAFT_FRAME,
-    ConnectionRejected,
-    Initiator,
-    Responder,
-    Secrets,
-    Session,
-)
+from sharelite.cluster.peer_tls import MAX_HANDSHAKE_BYTES, PeerCredentials, PeerSession
 from sharelite.cluster.raft import transport as transports
 from sharelite.cluster.raft.poller import Poller
 from sharelite.cluster.raft.transport import Transport
 from sharelite.cluster.raft_port import Member
+from tests.support.free_ports import free_port
 from tests.support.raft_processes import KEY, RealCluster
 
 TIMEOUT = 60.0
-ANN = Member("ann", 1, "127.0.0.1:1")
-BOB = Member("bob", 1, "127.0.0.1:2")
-
-
-def handshake(initiator: Initiator, responder: Responder) -> list[bytes]:
-    """Run both ends of a handshake. Returns the dialer's messages. Raises ConnectionRejected of either end."""
-    sent = [initiator.hello]
-    incoming = bytearray(initiator.hello)
-    back = bytearray()
-    while initiator.session is None:
-        back += responder.feed(incoming)
-        answer = initiator.feed(back)
-        sent.append(answer)
-        incoming += answer
-    return sent
-
-
-def pair(**changed: Any) -> tuple[Initiator, Responder]:
-    known: dict[str, Any] = {"key": KEY, "cluster": "c", "me": ANN} | changed
-    return Initiator(Secrets(**known), BOB.id), Responder(Secrets(KEY, "c", BOB))
-
-
-def session() -> tuple[Session, Session, list[bytes]]:
-    initiator, responder = pair()
-    sent = handshake(initiator, responder)
-    assert initiator.session is not None and responder.session is not None and responder.peer == ANN
-    return initiator.session, responder.session, sent
-
-
-@pytest.mark.parametrize(
-    "changed",
-    [{"key": bytes(32)}, {"cluster": "other"}, {"purpose": "link"}, {"me": Member("bob", 2, "127.0.0.1:3")}],
-    ids=str,
-)
-def test_a_wrong_key_cluster_or_name_is_rejected(changed: dict[str, Any]) -> None:  # K14
-    initiator, responder = pair(**changed)
-    with pytest.raises(ConnectionRejected):
-        handshake(initiator, responder)
-
-
-def test_a_connection_to_the_wrong_node_is_rejected() -> None:  # K14
-    initiator = Initiator(Secrets(KEY, "c", ANN), "bob.2")
-    with pytest.raises(ConnectionRejected):
-        handshake(initiator, Responder(Secrets(KEY, "c", BOB)))
-
-
-def test_a_recorded_raft_session_cannot_be_replayed() -> None:  # K15
-    sealing, _, sent = session()
-    recorded = b"".join([*sent, sealing.seal(b"x")])
-    for target in (BOB, Member("cid", 1, "127.0.0.1:3")):
-        incoming = bytearray(recorded)
-        responder = Responder(Secrets(KEY, "c", target))
-        with pytest.raises(ConnectionRejected):
-            responder.feed(incoming)
-        assert responder.peer is None
-
-
-@pytest.mark.parametrize("change", ["repeat", "omit", "reorder", "flip", "shorten"])
-def test_modified_repeated_and_missing_frames_are_detected(change: str) -> None:  # K15
-    sealing, opening, _ = session()
-    frames = [sealing.seal(b"%d" % number * 10) for number in range(3)]
-    changed = {
-        "repeat": [frames[0], frames[0]],
-        "omit": [frames[0], frames[2]],
-        "reorder": [frames[1], frames[0]],
-        "flip": [frames[0][:-1] + bytes([frames[0][-1] ^ 1])],
-        "shorten": [(len(frames[0]) - 5).to_bytes(4, "big") + frames[0][4:-1]],
-    }[change]
-    incoming = bytearray(b"".join(changed))
-    with pytest.raises(ConnectionRejected):
-        while opening.read_message(incoming) is not None:
-            pass
-
-
-def test_both_ends_can_send() -> None:  # K57
-    here, there, _ = session()
-    assert there.read_message(bytearray(here.seal(b"question"))) == b"question"
-    assert here.read_message(bytearray(there.seal(b"answer"))) == b"answer"
-
-
-def test_frames_are_limited_in_size() -> None:  # K16
-    _, opening, _ = session()
-    with pytest.raises(ConnectionRejected):
-        opening.read_message(bytearray((MAX_RAFT_FRAME + 1).to_bytes(4, "big")))
 
 
 class Endpoint:
     """A transport on loopback that the test advances, and the messages it received."""
 
-    def __init__(self, name: str, **changed: Any) -> None:
+    def __init__(self, name: str) -> None:
         self.poller = Poller()
         self.received: list[tuple[str, Any]] = []
         self.up: set[str] = set()
-        given: dict[str, Any] = {"key": KEY, "cluster": "c", "me": Member(name, 1, "127.0.0.1:0")} | changed
-        self.transport = Transport(Secrets(**given), self.poller, time.monotonic)
-        self.member = Member(given["me"].node, given["me"].incarnation, f"127.0.0.1:{self.transport.address[1]}")
-        self.transport._credentials = Secrets(given["key"], given["cluster"], self.member)
+        self.member = Member(name, 1, f"127.0.0.1:{free_port()}")
+        self.transport = Transport(PeerCredentials(KEY, "c", self.member), self.poller, time.monotonic)
         self.transport.attach(lambda peer, message: self.received.append((peer, message)), self.up.add, self.up.discard)
 
 
@@ -138,8 +44,8 @@ class Endpoint:
 def endpoints() -> Iterator[Callable[..., Endpoint]]:
     created: list[Endpoint] = []
 
-    def endpoint(name: str, **changed: Any) -> Endpoint:
-        created.append(Endpoint(name, **changed))
+    def endpoint(name: str) -> Endpoint:
+        created.append(Endpoint(name))
         return created[-1]
 
     yield endpoint
@@ -231,8 +137,7 @@ def test_a_member_that_sends_garbage_is_disconnected_and_can_reconnect(endpoints
     ann.transport.set_members((bob.member,))
     poll_until([ann, bob], lambda: ann.up)
     out = ann.transport._out[bob.member.id]
-    assert out.initiator.session is not None
-    out.connection.send(out.initiator.session.seal(b"\xc1 is no msgpack"))
+    out.connection.send(out.session.seal(b"\xc1 is no msgpack"))
     poll_until([ann, bob], lambda: bob.member.id not in ann.up)
     poll_until([ann, bob], lambda: ann.up)
     ann.transport.send(bob.member.id, {"n": 1})
@@ -249,6 +154,7 @@ def pickled(value: object) -> bytes:
     return len(body).to_bytes(4, "little") + body
 
 
+CLIENT_HELLO = PeerSession(PeerCredentials(bytes(32), "c", Member("eve", 1, "")), "ann.1").handshake_bytes()
 ATTACKS = {
     "pickle": pickled(Bomb()),
     "bomb": pickled(b"\0" * (64 << 20)),
@@ -257,9 +163,9 @@ ATTACKS = {
     "status": pickled(["status"]),
     "two gigabytes": b"\xff\xff\xff\x7f" + bytes(4096),
     "msgpack": msgpack.packb({"type": "append_entries", "term": 99}) * 50,
-    "greeting, then a long frame": MAGIC + bytes(32) + b"\x7f\xff\xff\xff" + bytes(100_000),
-    "greeting, then rubbish": MAGIC + bytes(32) + b"\0\0\0\x40" + bytes(64),
-    "truncated handshake": MAGIC + bytes(7),
+    "endless handshake": b"\x16\x03\x01\x40\x00\x01\x01\xff\xff" + bytes(100_000),
+    "greeting, then rubbish": CLIENT_HELLO + b"\x17\x03\x03\x00\x40" + bytes(64),
+    "truncated handshake": CLIENT_HELLO[:40],
     "nothing": b"",
 }
 
@@ -296,9 +202,7 @@ def test_an_unauthenticated_connection_is_closed_soon(single_node: RealCluster, 
     before = memory(pid)
     record_count = len(single_node.owners[0].records)
     for _ in range(1 if name in ("nothing", "truncated handshake") else 10):
-        assert send_raw(single_node, ATTACKS[name]) in (0, HELLO_BYTES), (
-            "an unauthenticated peer receives at most 32 random bytes"
-        )
+        assert send_raw(single_node, ATTACKS[name]) < MAX_HANDSHAKE_BYTES
     assert memory(pid) - before < 1 << 20
     assert not Path("executed").exists()
     single_node.write(b"still there")
@@ -326,8 +230,6 @@ def test_the_port_listens_only_at_its_configured_address(single_node: RealCluste
 def test_plain_pysyncobj_executes_unauthenticated_code(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Proves that the attack is real: the plain library executes it."""
     from pysyncobj import SyncObj, SyncObjConf
-
-    from tests.support.free_ports import free_port
 
     monkeypatch.chdir(tmp_path)
     port = free_port()
