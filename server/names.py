@@ -14,8 +14,6 @@ from .json_values import SAFE_INTEGER
 from .model import MutationId, ValidationError
 
 MAX_BYTES = 200
-#: Ends the name of a project while its history is replayed. The server then adds no commits of its own.
-BEING_IMPORTED = " is being imported)"
 #: Length of a project id, in hexadecimal digits. A project has an id and a name.
 ID_DIGITS = 32
 is_project_id = re.compile(rf"[0-9a-f]{{{ID_DIGITS}}}").fullmatch

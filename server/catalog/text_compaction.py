@@ -19,7 +19,6 @@ import apsw
 
 from ..errors import Rejected, ShareliteError, Unavailable
 from ..model import Mutation
-from ..names import BEING_IMPORTED
 from ..project import shared_text
 from ..project.project import Project
 from ..project.shared_text import USER, Compaction, StoredText, TextId
@@ -131,7 +130,7 @@ class TextCompaction:
 
         A project that cannot be written, on a full disk for example, can still be copied: that is only logged.
         """
-        if not project.contract.shared_texts or self._is_being_imported(project):
+        if not project.contract.shared_texts:
             return
         try:
             async with asyncio.timeout(FLUSH_SECONDS), self._lock_of(project):
@@ -164,14 +163,9 @@ class TextCompaction:
     def _lock_of(self, project: Project) -> asyncio.Lock:
         return self._locks.setdefault(project, asyncio.Lock())
 
-    def _is_being_imported(self, project: Project) -> bool:
-        return self._catalog.projects.get(project.id).name.endswith(BEING_IMPORTED)
-
     async def _work(self, texts: ProjectTexts) -> None:
         project = texts.project
         try:
-            if self._is_being_imported(project):
-                return
             async with self._lock_of(project), self._catalog.hold(project.id):
                 await texts.read_changes()
                 for text, change in list(texts.changed.items()):

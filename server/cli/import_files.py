@@ -18,7 +18,6 @@ import httpx
 from rich.console import Console
 
 from .command_failed import CommandFailed
-from .import_history import replay
 from .import_rows import import_rows
 from .progress import progress_bar
 from .remote_server import RETRIES, RETRY_SECONDS, RemoteServer, ServerError, server_options
@@ -113,8 +112,8 @@ def import_(
     values. Lists in the file replace the existing ones. In a CSV file, the first line names the columns. Other
     properties and rows are not changed. Tables with a single row, such as settings, always need --replace.
 
-    Files written by `sharelite export` can be imported again: .db and .sql as new projects, .ndjson as a new project
-    with the same history, .json and .zip (CSV) into a new project with the same contract.
+    Files written by `sharelite export` can be imported again: .db and .sql as new projects, .json and .zip (CSV)
+    into a new project with the same contract. To move a project with its history, restore it from a backup.
 
     \b
     Examples:
@@ -124,7 +123,6 @@ def import_(
       sharelite import excel.csv --into plan --table annotation --encoding cp1252
       sharelite import points.geojson --into plan --table annotation --replace
       sharelite import plan.json --into plan
-      sharelite import history.ndjson --name "plan again"
     """
     with RemoteServer(url, token) as server:
         with open(file, "rb") as opened:
@@ -143,8 +141,6 @@ def import_(
         elif extension == ".sql":
             with _database_from_sql(file) as database:
                 _import_database(server, database, name or file.stem, public, triggers)
-        elif extension in (".ndjson", ".jsonl"):
-            replay(server, file, name or file.stem, public)
         else:
             whole = ", or only --into to import a whole project" if extension in (".json", ".zip") else ""
             raise CommandFailed(f"{file} is not a SQLite file; to fill a table use --into and --table{whole}")

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import json
 import sqlite3
-import subprocess
-import sys
 import zipfile
 from collections.abc import Iterator
 from contextlib import closing
@@ -139,90 +137,6 @@ def test_invalid_sql_creates_no_project(server: ServerThread, tmp_path: Path) ->
         assert result.exit_code and "bad.sql" in str(result.exception) and message in str(result.exception)
     assert not (tmp_path / "other.db").exists()
     assert server.http.get("/v1/projects?name=never").json()["projects"] == []
-
-
-def test_a_history_is_imported_version_by_version(server: ServerThread, tmp_path: Path) -> None:  # J21
-    first = create_filled_project(server, "story", tmp_path)
-    for number in range(5):
-        changes = [["s", "place", ["a"], {"name": f"name {number}"}]]
-        server.http.post(f"/v1/projects/{first}/mutations", json={"changes": changes}).raise_for_status()
-    file = export_file(server, "story", tmp_path / "story.ndjson")
-    again = run_ok(server, "import", str(file), "--name", "story again").strip()
-    found = [server.http.get(f"/v1/projects/{id}/commits").json() for id in (first, again)]
-    assert [[each["changes"] for each in one["commits"]] for one in found][0] == [
-        each["changes"] for each in found[1]["commits"]
-    ]
-    trees = [export_file(server, name, tmp_path / f"{name}.json").read_bytes() for name in ("story", "story again")]
-    assert trees[0] == trees[1]
-
-
-def test_importing_a_history_runs_no_triggers(server: ServerThread, tmp_path: Path) -> None:  # J21
-    logged = "INSERT INTO log(id, what) VALUES(lower(hex(randomblob(8))), NEW.id)"
-    trigger = f'CREATE TRIGGER "t" AFTER INSERT ON task BEGIN {logged}; INSERT INTO seen(id) VALUES(NEW.id); END'
-    text = {"type": "string"}
-    tables = {
-        name: {"type": "array", "items": {"type": "object", "properties": {"id": text, "what": text}}}
-        for name in ("task", "log", "seen")
-    }
-    first = project(server, "logged", {"type": "object", "x-sql": {"triggers": {"t": trigger}}, "properties": tables})
-    for key in ("a", "b"):
-        changes = [["i", "task", [key], {}]]
-        server.http.post(f"/v1/projects/{first}/mutations", json={"changes": changes}).raise_for_status()
-    file = export_file(server, "logged", tmp_path / "logged.ndjson")
-    again = run_ok(server, "import", str(file), "--name", "logged again").strip()
-    commits = [server.http.get(f"/v1/projects/{id}/commits").json()["commits"] for id in (first, again)]
-    assert [each["changes"] for each in commits[0]] == [each["changes"] for each in commits[1]]
-    assert [len(each["changes"]) for each in commits[1]] == [0, 3, 3]
-    run_ok(server, "sql", "logged again", "-c", "INSERT INTO task(id) VALUES('c')")
-    assert server.http.get(f"/v1/projects/{again}/commits").json()["commits"][-1]["changes"][-1][1] == "seen"
-
-
-def test_an_invalid_history_creates_no_project(server: ServerThread, tmp_path: Path) -> None:  # J21
-    create_filled_project(server, "short", tmp_path)
-    lines = export_file(server, "short", tmp_path / "short.ndjson").read_text().splitlines()
-    broken = {
-        "version 1 is missing": lines[1:],
-        "not a commit": ['{"id":"a"}'],
-        "line 2: ": [lines[0], lines[1].replace('"place"', '"nowhere"')],
-    }
-    for message, kept in broken.items():
-        (tmp_path / "broken.ndjson").write_text("\n".join(kept) + "\n")
-        result = run(server, "import", str(tmp_path / "broken.ndjson"), "--name", "broken")
-        assert message in str(result.exception), message
-    names = [each["name"] for each in server.http.get("/v1/projects").json()["projects"]]
-    assert not [name for name in names if "broken" in name]
-
-
-def test_an_interrupted_history_import_resumes(server: ServerThread, tmp_path: Path) -> None:  # J21
-    create_filled_project(server, "long", tmp_path)
-    lines = export_file(server, "long", tmp_path / "long.ndjson").read_text().splitlines()
-    last = json.loads(lines[-1])
-    edits = [
-        json.dumps({**last, "v": number, "changes": [["s", "place", ["a"], {"name": f"name {number}"}]]})
-        for number in range(len(lines) + 1, 2000)
-    ]
-    file = tmp_path / "long.ndjson"
-    file.write_text("\n".join([*lines, *edits]) + "\n")
-    command = [sys.executable, "-m", "sharelite", "import", str(file), "--name", "long again", "--url", server.url]
-    process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    while version_of(server, "long again (") < 20:
-        assert process.poll() is None
-    process.kill()
-    process.wait()
-    left = version_of(server, "long again (")
-    assert 20 <= left < 1999
-    again = run_ok(server, "import", str(file), "--name", "long again").strip()
-    assert version_of(server, "long again (") == -1
-    assert server.http.get(f"/v1/projects/{again}").json()["version"] == 1999
-
-
-def version_of(server: ServerThread, start: str) -> int:
-    """The version of the project whose name starts with `start`; -1 if there is none."""
-    for project in server.http.get("/v1/projects").json()["projects"]:
-        if project["name"].startswith(start):
-            found = server.http.get(f"/v1/projects/{project['id']}")
-            return int(found.json()["version"]) if found.status_code == 200 else -1
-    return -1
 
 
 TRIGGERS = """

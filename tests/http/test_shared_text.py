@@ -17,7 +17,6 @@ from pycrdt import Doc, Text
 from sharelite.app import create_app
 from sharelite.auth import Identity
 from sharelite.catalog import text_compaction
-from sharelite.names import BEING_IMPORTED
 from sharelite.project.yjs_update import encode_number
 from sharelite.sync.text_limits import MAX_BYTES
 from tests.support.http_project import HttpProject, error
@@ -170,16 +169,6 @@ def test_a_rollback_restores_typing_that_the_property_did_not_have_yet(plan: Htt
     plan.do(["d", "note", ["n"]])
     plan.rollback(version)
     wait_for(plan, "one")
-
-
-def test_nothing_is_compacted_while_a_history_is_imported(server: ServerThread, plan: HttpProject) -> None:  # Y2, J21
-    importing = fork(server, plan, BEING_IMPORTED)
-    version = importing.do(*typed("one"))
-    plan.do(*typed("later"))
-    wait_for(plan, "later")
-    assert importing.do(["u", "note", ["n"], {}]) == version
-    plan.http.patch(importing.at, json={"name": server.new_name()}).raise_for_status()
-    wait_for(importing, "one")
 
 
 @pytest.mark.parametrize(
