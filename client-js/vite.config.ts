@@ -12,6 +12,7 @@ const here = (path: string): string => fileURLToPath(new URL(path, import.meta.u
 const FILES: Record<string, { entry: string; file: string }> = {
   production: { entry: 'src/index.ts', file: 'sharelite.js' },
   viewer: { entry: 'src/viewer.ts', file: 'viewer.js' },
+  patterns: { entry: 'src/validate/pattern-engine.ts', file: 'patterns.js' },
   'viewer-worker': { entry: 'src/worker/start-viewer-worker.ts', file: 'viewer-worker.js' },
   'device-worker': { entry: 'src/worker/start-device-worker.ts', file: 'device-worker.js' },
 };
@@ -21,11 +22,13 @@ function externalAssets(): Plugin {
   return {
     name: 'external-assets',
     enforce: 'pre',
-    // `viewer.join()` loads the store's bundle on demand.
-    resolveId: (source, importer) =>
-      source === '../store/open-store.js' && importer?.endsWith('src/viewer/open-viewer.ts')
+    // `viewer.join()` loads the store's bundle on demand, and the store that of the engine for patterns.
+    resolveId: (source, importer) => {
+      if (source === './pattern-engine.js') return { id: './patterns.js', external: true };
+      return source === '../store/open-store.js' && importer?.endsWith('src/viewer/open-viewer.ts')
         ? { id: './sharelite.js', external: true }
-        : null,
+        : null;
+    },
     transform: (code, id) => {
       if (/sqlite-wasm-browser|src\/engine\/sqljs/.test(id))
         return code.replace(

@@ -5,7 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
-from sharelite.schema import contract_document, keywords, patterns, stored_triggers, table_layout, table_options
+from sharelite.schema import (
+    contract_document,
+    keywords,
+    pattern_matching,
+    patterns,
+    stored_triggers,
+    table_layout,
+    table_options,
+)
 from sharelite.schema import vocabulary as words
 
 PAGE = Path(__file__).resolve().parents[1] / "docs/contract.md"
@@ -39,7 +47,11 @@ LIMITS = (
     ("columns of a table", f"{table_options.MAX_COLUMNS:,}"),
     ("name of a table or property", f"{table_layout.MAX_NAME_BYTES} bytes"),
     ("`pattern`", f"{patterns.MAX_LENGTH:,} characters"),
-    ("count in a `pattern`, as in `{2,9}`", f"{patterns.MAX_REPEAT:,}"),
+    ("count in a `pattern`, as in `{2,9}`, or product of counts inside each other", f"{patterns.MAX_REPEAT:,}"),
+    ("size of a `pattern`: its characters, with counts written out", f"{pattern_matching.MAX_SIZE:,}"),
+    ("size of a `pattern` times the length of a text", f"{pattern_matching.MAX_WORK:,}"),
+    ("the same for a `pattern` with a lookahead", f"{pattern_matching.MAX_LOOKAHEAD_WORK:,}"),
+    ("size of a pattern in `patternProperties`, which cannot look ahead", f"{pattern_matching.MAX_NAME_PATTERN_SIZE}"),
     ("smallest `multipleOf`", f"{keywords.MIN_MULTIPLE_OF:f}"),
     ("SQL trigger", f"{stored_triggers.MAX_TRIGGER_LENGTH:,} characters"),
 )

@@ -23,6 +23,7 @@ from scripts.install import ROOT, uv_index
 BUILT = (
     "client-js/dist/index.js",
     "server/static/client/sharelite.js",
+    "server/static/client/patterns.js",
     "server/static/console/index.html",
     "server/static/demo/index.html",
     "server/static/docs/index.html",

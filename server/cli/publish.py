@@ -25,7 +25,7 @@ from .remote_server import RemoteServer, ServerError, server_options
 FORMAT = 1
 LATEST = "latest.json"
 #: The files that a page needs to read a published project, and to join the live one if its server can be reached.
-VIEWER = ("viewer.js", "viewer-worker.js", "sqlite3.wasm", "sharelite.js", "sql-wasm.wasm")
+VIEWER = ("viewer.js", "viewer-worker.js", "sqlite3.wasm", "sharelite.js", "patterns.js", "sql-wasm.wasm")
 
 
 @click.command()

@@ -17,6 +17,7 @@ from .contract_document import ANNOTATIONS, Document
 from .contract_errors import ContractErrors, Schema, join
 from .contract_table import Table
 from .keywords import check_keywords, walk_schemas
+from .pattern_matching import PATTERN_SECONDS, limit_pattern_time
 from .reference_graph import ReferenceGraph
 from .renames import check_former_names
 from .row_conditions import check_conditions
@@ -91,9 +92,10 @@ class Contract:
                 errors.add(join(pointer, "x-sql"), "x-sql has no effect here; put it on a table or on a column")
         errors.raise_if_any()
         check_former_names(tables, errors)
-        for table in tables.values():
-            _check_rows(table, errors)
-            _check_shared_texts(table, errors)
+        with limit_pattern_time(PATTERN_SECONDS):
+            for table in tables.values():
+                _check_rows(table, errors)
+                _check_shared_texts(table, errors)
         errors.raise_if_any()
         digest = hashlib.sha256(source.text.encode()).hexdigest()
         return cls(name, source.value, digest, tables)
@@ -140,11 +142,12 @@ def _check_shared_texts(table: Table, errors: ContractErrors) -> None:
 def _check_rows(table: Table, errors: ContractErrors) -> None:
     """Check that each default is valid, and that a singleton table's row is valid when it holds only defaults."""
     for column in table.properties:
-        if column.default is not None:
-            for error in table.rules.check_cell(column.name, column.default):
+        default = column.stored_default if column.nullable else column.default
+        if default is not None:
+            for error in table.rules.check_cell(column.name, default):
                 errors.add(join(column.location, "default"), error.message)
     if table.singleton:
-        for error in table.rules.check({"_id": 1}, None):
+        for error in table.rules.check({"_id": 1} | table.stored_defaults, None):
             errors.add(
                 table.location,
                 f"a singleton starts with its defaults, but {error.pointer}: {error.message}; add a default",

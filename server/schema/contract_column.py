@@ -30,6 +30,7 @@ class Column:
 
     `nullable` means that `type` includes null, so NULL reads as null if the property is required. Without a `type`,
     NULL reads as an absent property, because a stored JSON null cannot be distinguished from a missing value.
+    A nullable property needs NULL for null, so its default is stored in new rows, as `stored_default`.
 
     Hidden columns (`_id`, `_order`, `_parent.*`) are not properties and have an empty `path`.
     """
@@ -44,6 +45,7 @@ class Column:
     nullable: bool = False
     required: bool = False
     default: Value = None
+    stored_default: Value = None
 
     @property
     def needs_value(self) -> bool:
@@ -64,7 +66,7 @@ class Column:
     @property
     def initial(self) -> Any:
         """Value that SQL stores if an INSERT omits the column: a literal, or {"now": "date" | "time" | "timestamp"}."""
-        return self.schema.get("x-sql", {}).get("initial")
+        return self.schema.get("x-sql", {}).get("initial", self.stored_default)
 
     @property
     def former_names(self) -> tuple[str, ...]:
@@ -153,11 +155,11 @@ def former_names(sql: Schema) -> tuple[str, ...]:
 
 
 def column_type(kinds: frozenset[str], schema: Schema) -> tuple[ColumnType, Form]:
-    """Choose the column type and form. `kinds` excludes null. table_layout.py rejects unions of booleans and
-    numbers."""
+    """Choose the column type and form. `kinds` excludes null. SQLite cannot tell true from 1, so their union is
+    JSON."""
     if accepts_any(schema):
         return "ANY", "any"
-    if not kinds or not kinds <= SCALARS:
+    if not kinds or not kinds <= SCALARS or ("boolean" in kinds and kinds & {"integer", "number"}):
         return "TEXT", "json"
     if schema.get("contentEncoding") == "base64" and kinds == {"string"}:
         return "BLOB", "base64"

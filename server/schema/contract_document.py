@@ -85,14 +85,14 @@ class Document:
         here = pointer
         while isinstance(schema, dict) and "$ref" in schema:
             own = {name: value for name, value in schema.items() if name != "$ref"}
-            siblings = _merge_schemas(own, siblings, here, errors)
+            siblings = merge_schemas(own, siblings, here, errors)
             here = self.target(schema["$ref"])
             schema = self.at(here)
         base = schema if isinstance(schema, dict) else ({} if schema else {"not": {}})
-        return _merge_schemas(base, siblings, here, errors) if siblings else base, here
+        return merge_schemas(base, siblings, here, errors) if siblings else base, here
 
 
-def _merge_schemas(inner: Schema, outer: Schema, pointer: str, errors: ContractErrors) -> Schema:
+def merge_schemas(inner: Schema, outer: Schema, pointer: str, errors: ContractErrors) -> Schema:
     """Combine two schemas into one that requires both. Annotations of the outer schema win."""
     merged = dict(inner)
     extra = {}

@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from ..imported_schema import affinity
-from ..model import ColumnType, ListLimit, Reference, Value
+from ..model import ColumnType, ListLimit, Reference, Row, Value
 from .contract_column import Column
 from .contract_errors import Schema
 from .row_validation import RowRules
@@ -115,6 +115,11 @@ class Table:
     def properties(self) -> tuple[Column, ...]:
         """Columns that are properties of the JSON object, without hidden columns."""
         return tuple(column for column in self.columns.values() if column.path)
+
+    @cached_property
+    def stored_defaults(self) -> Row:
+        """The cells that a new row has unless it is given others."""
+        return {each.name: each.stored_default for each in self.properties if each.stored_default is not None}
 
     @cached_property
     def rules(self) -> RowRules:

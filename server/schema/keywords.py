@@ -11,7 +11,8 @@ import jsonschema_rs
 
 from .contract_document import Document
 from .contract_errors import ContractErrors, Schema, join
-from .patterns import PatternRejected, engine_pattern
+from .pattern_matching import compile_pattern, name_pattern
+from .patterns import PatternRejected
 from .vocabulary import KEYWORDS, TOP_KEYWORDS, UNSUPPORTED_KEYWORDS
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
@@ -72,13 +73,15 @@ def _check(schema: Schema, pointer: str, document: Document, errors: ContractErr
             _check_value(name, value, where, document, errors)
         elif name == "patternProperties" and isinstance(value, dict):
             for pattern in value:
-                _check_value("pattern", pattern, join(where, pattern), document, errors)
+                _check_value(name, pattern, join(where, pattern), document, errors)
 
 
 def _check_value(name: str, value: Any, pointer: str, document: Document, errors: ContractErrors) -> None:
     try:
         if name == "pattern" and isinstance(value, str):
-            engine_pattern(value)
+            compile_pattern(value)
+        elif name == "patternProperties":
+            name_pattern(value)
         elif name == "$ref" and isinstance(value, str):
             document.target(value)
         elif name == "multipleOf" and isinstance(value, float) and value < MIN_MULTIPLE_OF:

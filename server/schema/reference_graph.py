@@ -2,23 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable
 from typing import NamedTuple
 
 from .contract_document import Document
 from .contract_errors import ContractErrors, Schema, join, steps
 from .cycles import cycles
 from .keywords import subschemas, walk_schemas
+from .unions import UNION_KEYWORDS, tag_conditions
 
 _IN_PLACE_KEYWORDS = frozenset({"allOf", "anyOf", "oneOf", "not", "if", "then", "else", "dependentSchemas"})
 #: Limit on how often validation may visit one location of a value.
 MAX_VISITS = 1_000
 #: Depth to which this limit is checked: the maximum depth of a stored value.
 DEPTH = 64
+#: Limit on the levels of `anyOf`, `allOf` and the like for one value, through references. They are read recursively.
+MAX_LEVELS = 64
 
 
 class Edge(NamedTuple):
-    """One schema applies another, to the same location (`down` is None) or to a location below it."""
+    """One schema applies another, to the same location (`down` is None) or to a location below it: `.name` is
+    a property, `*` any property, `[2]` an item and `[]` any item."""
 
     target: str
     down: str | None
@@ -28,6 +33,7 @@ class ReferenceGraph:
     """All schemas of a document by JSON pointer, and the edges between them."""
 
     def __init__(self, document: Document, errors: ContractErrors) -> None:
+        self._document = document
         self._edges = {pointer: list(_edges(schema, pointer)) for schema, pointer in walk_schemas(document.value, "")}
         for schema, pointer in walk_schemas(document.value, ""):
             if not isinstance(schema.get("$ref"), str):
@@ -48,8 +54,21 @@ class ReferenceGraph:
         loops = cycles(self._edges, self._in_place_targets)
         for group in loops:
             errors.add(min(group), "the schema refers to itself for the same value, which defines nothing")
-        if not loops and any(visits > MAX_VISITS for visits in self._visits()):
-            errors.add("", "validation could take too long, because references or recursive alternatives multiply")
+        if loops:
+            return
+        order = _children_first(self._edges, self._in_place_targets)
+        levels: dict[str, int] = {}
+        for node in order:
+            inner = (levels[target] + target.startswith(node + "/") for target in self._in_place_targets(node))
+            levels[node] = max(inner, default=0)
+        if max(levels.values()) > MAX_LEVELS:
+            errors.add("", f"conditions and alternatives are nested deeper than {MAX_LEVELS} levels")
+        elif any(visits > MAX_VISITS for visits in self._visits(order)):
+            errors.add(
+                "",
+                "validation could take too long, because references or recursive alternatives multiply; give the "
+                "alternatives of a recursive union a required property with a `const`, or a `discriminator`",
+            )
 
     def _targets(self, node: str) -> Iterable[str]:
         return (edge.target for edge in self._edges.get(node, ()))
@@ -57,14 +76,19 @@ class ReferenceGraph:
     def _in_place_targets(self, node: str) -> Iterable[str]:
         return (edge.target for edge in self._edges.get(node, ()) if edge.down is None)
 
-    def _visits(self) -> Iterable[int]:
+    def _visits(self, order: list[str]) -> Iterable[int]:
         """For each schema, an upper bound on visits to one location, for values of the maximum depth."""
-        order = _children_first(self._edges, self._in_place_targets)
+        tagged = {
+            pointer: {join(pointer, keyword, number) for number in tag_conditions(self._document, schema, keyword)}
+            for schema, pointer in walk_schemas(self._document.value, "")
+            for keyword in UNION_KEYWORDS
+            if keyword in schema
+        }
         below: dict[str, int] = dict.fromkeys(self._edges, 1)
         for _ in range(DEPTH):
             here: dict[str, _Visits] = {}
             for node in order:
-                here[node] = _Visits.from_edges(self._edges[node], here, below)
+                here[node] = _Visits.from_edges(self._edges[node], tagged.get(node, ()), here, below)
             now = {node: min(visits.maximum(), MAX_VISITS + 1) for node, visits in here.items()}
             if now == below:
                 break
@@ -73,32 +97,35 @@ class ReferenceGraph:
 
 
 class _Visits(NamedTuple):
-    """Number of visits to this location, to named properties below it, and to any location below it."""
+    """Number of visits to this location, and to those below it by `Edge.down`."""
 
     here: int
-    named: dict[str, int]
-    any: int
+    down: Counter[str]
 
     @classmethod
-    def from_edges(cls, edges: list[Edge], here: dict[str, _Visits], below: dict[str, int]) -> _Visits:
+    def from_edges(
+        cls, edges: list[Edge], tagged: Collection[str], here: dict[str, _Visits], below: dict[str, int]
+    ) -> _Visits:
+        """Only one of the `tagged` alternatives is validated."""
         visits = 1
-        named = dict[str, int]()
-        anything = 0
+        down = Counter[str]()
+        down_in_tagged = Counter[str]()
         for edge in edges:
-            if edge.down is None:
-                inner = here[edge.target]
-                visits = visits + inner.here
-                anything = anything + inner.any
-                for name, count in inner.named.items():
-                    named[name] = min(named.get(name, 0) + count, MAX_VISITS + 1)
-            elif edge.down == "*":
-                anything += below.get(edge.target, 1)
+            if edge.down is not None:
+                down[edge.down] += below.get(edge.target, 1)
+                continue
+            visits += here[edge.target].here
+            if edge.target in tagged:
+                down_in_tagged |= here[edge.target].down
             else:
-                named[edge.down] = named.get(edge.down, 0) + below.get(edge.target, 1)
-        return cls(min(visits, MAX_VISITS + 1), named, min(anything, MAX_VISITS + 1))
+                down.update(here[edge.target].down)
+        down.update(down_in_tagged)
+        return cls(min(visits, MAX_VISITS + 1), down)
 
     def maximum(self) -> int:
-        return max(self.here, max(self.named.values(), default=0) + self.any)
+        named = max((count for step, count in self.down.items() if step.startswith(".")), default=0)
+        numbered = max((count for step, count in self.down.items() if step[0] == "[" and step != "[]"), default=0)
+        return max(self.here, named + self.down["*"], numbered + self.down["[]"])
 
 
 def _edges(schema: Schema, pointer: str) -> Iterable[Edge]:
@@ -110,8 +137,10 @@ def _edges(schema: Schema, pointer: str) -> Iterable[Edge]:
             yield Edge(where, None)
         elif keyword == "properties":
             yield Edge(where, "." + steps(where)[-1])
+        elif keyword == "prefixItems":
+            yield Edge(where, f"[{steps(where)[-1]}]")
         else:
-            yield Edge(where, "[]" if keyword in ("items", "prefixItems") else "*")
+            yield Edge(where, "[]" if keyword == "items" else "*")
 
 
 def _children_first(nodes: Iterable[str], targets: Callable[[str], Iterable[str]]) -> list[str]:

@@ -36,7 +36,7 @@ def row_to_object(group: ObjectLayout, row: Row, lists: Lists | None = None) -> 
                 tree[name] = None
         elif isinstance(member, ObjectLayout):
             inner = row_to_object(member, row, lists)
-            if inner is not None:
+            if inner is not None or (member.required and member.nullable):
                 tree[name] = inner
         elif lists is not None:
             tree[name] = list(lists(member))
@@ -119,7 +119,7 @@ class _Flattener:
         if not isinstance(tree, Mapping):
             self._errors.append(ValidationError("must be an object", table.name, pointer=pointer or "/"))
             return
-        row = dict(start)
+        row = dict(start) if self._patch else table.stored_defaults | start
         if table.hidden_key:
             hidden = table.own_key[0]
             own_id = tree.get(hidden)
@@ -156,7 +156,7 @@ class _Flattener:
             elif member is not None and value is None:
                 if self._patch:  # null removes the content
                     if isinstance(member, ObjectLayout):
-                        row |= dict.fromkeys(leaf.name for leaf in member.leaves)
+                        row |= {leaf.name: leaf.stored_default for leaf in member.leaves}
                     for nested in member.lists if isinstance(member, ObjectLayout) else [member]:
                         yield nested, (), where
             else:
@@ -175,13 +175,15 @@ class _Flattener:
             row[column.name] = stored
         elif self._patch:
             row[column.name] = None
+        else:
+            row.pop(column.name, None)
 
     def _store_list(self, parent: Table, nested: NestedList, items: Sequence[Any], row: Row, pointer: str) -> None:
         table = self._tables[nested.table]
         above: Row = {f"_parent.{key}": row[key] for key in parent.key}
         if self._patch:
             self._rows.setdefault(table.name, [])
-            above = dict.fromkeys(column.name for column in table.properties) | above
+            above = {column.name: column.stored_default for column in table.properties} | above
         orders = first_orders(len(items)) if table.order == "_order" else []
         for number, item in enumerate(items):
             start = above | ({"_order": orders[number]} if orders else {})

@@ -25,7 +25,8 @@ def create_steps(contract: Contract) -> list[str]:
 
 def singletons(contract: Contract) -> list[Change]:
     """Inserts for the rows of singleton tables, which exist from the first version on."""
-    return [Change("i", table.name, (1,), {}, None) for table in contract.tables.values() if table.singleton]
+    tables = [table for table in contract.tables.values() if table.singleton]
+    return [Change("i", table.name, (1,), dict(table.stored_defaults), None) for table in tables]
 
 
 def create_table(table: Table, name: str | None = None) -> str:

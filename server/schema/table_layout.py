@@ -7,25 +7,25 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
-from typing import Any
 
 from .canonical_json import InvalidValue
-from .contract_column import SCALARS, Column, column_type, former_names
-from .contract_document import Document
+from .contract_column import Column, accepts_any, column_type, former_names
+from .contract_document import ANNOTATIONS, Document
 from .contract_errors import ContractErrors, Schema, join
 from .reference_graph import ReferenceGraph
+from .unions import SchemaResolver, is_closed_object, types_of
 
 #: Object keywords that involve several properties at once.
 CROSS_PROPERTY_KEYWORDS = frozenset(
     "allOf anyOf oneOf not if then else dependentRequired dependentSchemas minProperties maxProperties propertyNames "
-    "const enum".split()
+    "const enum discriminator".split()
 )
 CONTENT_KEYWORDS = frozenset("allOf anyOf oneOf not if then else enum const".split())
 #: Limit on the properties of all tables together. Only nested references can multiply them beyond this number.
 MAX_PROPERTIES = 12_000
 #: In bytes of UTF-8.
 MAX_NAME_BYTES = 128
-CLOSED_OBJECT_HINT = "with `properties`, without additional properties, and not recursive"
+CLOSED_OBJECT_HINT = "with `properties`, without additional properties"
 #: The Yjs updates of a shared text are stored like a nested list. `compacted`: the property includes this update.
 TEXT_UPDATES: Schema = {
     "x-sql": {"order": "id"},
@@ -60,8 +60,8 @@ class NestedList:
 class ObjectLayout:
     """An object flattened into columns. The outermost group is the row itself.
 
-    `requires_values`: the object is invalid if it holds only defaults. `sparse`: the object is also optional, so it
-    counts as absent while all its columns are NULL.
+    `requires_values`: the object is invalid if it holds only defaults. `sparse`: the object is also optional or
+    nullable, so it counts as absent or null while all its columns are NULL.
     """
 
     path: tuple[str, ...]
@@ -104,11 +104,15 @@ class ObjectLayout:
     @property
     def needs_value(self) -> bool:
         """Whether the surrounding object is invalid while all columns of this one are NULL."""
-        return self.required and self.requires_values
+        return self.required and not self.nullable and self.requires_values
+
+    @property
+    def nullable(self) -> bool:
+        return bool(self.path) and "null" in types_of(self.schema)
 
     @property
     def sparse(self) -> bool:
-        return bool(self.path) and not self.required and self.requires_values
+        return bool(self.path) and (self.nullable or not self.required) and self.requires_values
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,7 +137,10 @@ class TableLayout:
         self._document = document
         self._graph = graph
         self._errors = errors
-        self.used: set[str] = set()
+        self._resolver = SchemaResolver(document, errors)
+        self.used = self._resolver.used
+        #: For schemas that may turn out to be inside a JSON value, where `x-sql` has no effect.
+        self._probe = SchemaResolver(document, errors)
         self._properties_left = MAX_PROPERTIES
 
     def row_layouts(self) -> Iterator[RowLayout]:
@@ -142,12 +149,13 @@ class TableLayout:
         self._check_names(properties, "/properties", tables=True)
         for name, schema in properties.items():
             location = join("/properties", name)
-            found, where = self._resolve(schema, location)
-            if found.get("type") == "array":
+            found, where = self._resolver.resolve(schema, location)
+            types = set(types_of(found)) - {"null"}
+            if types == {"array"}:
                 yield from self._table(name, found, where, None, ())
-            elif found.get("type") != "object":
+            elif types != {"object"}:
                 self._errors.add(location, "must be an array of objects (a table) or an object (a singleton)")
-            elif not self._can_flatten(found, where):
+            elif not is_closed_object(found):
                 self._errors.add(where, f"a singleton must be an object {CLOSED_OBJECT_HINT}")
             else:
                 children: list[RowLayout] = []
@@ -155,39 +163,25 @@ class TableLayout:
                 yield RowLayout(name, found, where, root, found.get("x-sql", {}), None, True)
                 yield from children
 
-    def _resolve(self, schema: Any, location: str) -> tuple[Schema, str]:
-        """Resolve the references of a schema, and mark the `x-sql` keywords on the way as used."""
-        current = schema
-        pointer = location
-        while isinstance(current, dict):
-            self.used.add(join(pointer, "x-sql"))
-            if "$ref" not in current:
-                break
-            pointer = self._document.target(current["$ref"])
-            current = self._document.at(pointer)
-        return self._document.resolve(schema, location, self._errors)
-
     def _table(
         self, name: str, schema: Schema, location: str, parent: str | None, path: tuple[str, ...]
     ) -> Iterator[RowLayout]:
-        items, where = self._resolve(schema.get("items", {}), join(location, "items"))
-        if "prefixItems" in schema or not self._can_flatten(items, where):
+        items, where = self._resolver.resolve_rows(schema.get("items", {}), join(location, "items"))
+        if "prefixItems" in schema or not is_closed_object(items) or items["type"] != "object":
             self._errors.add(where, f"the rows of a table must be objects {CLOSED_OBJECT_HINT}")
             return
-        if schema.get("default", []) != []:
-            self._errors.add(join(location, "default"), "a list cannot have a default, because it starts empty")
+        if schema.get("default") not in (None, []):
+            self._errors.add(join(location, "default"), "a table cannot have a default, because it starts empty")
         for keyword in sorted(schema.keys() & CONTENT_KEYWORDS):
             self._errors.add(join(location, keyword), f"`{keyword}` cannot be used here: list items are separate rows")
         children: list[RowLayout] = []
-        root = self._group((), items, where, True, name, children)
+        root = self._group((), items | {"default": None}, where, True, name, children)
         sql = {**items.get("x-sql", {}), **schema.get("x-sql", {})}
         yield RowLayout(name, schema, location, root, sql, parent, False, path)
         yield from children
 
     def _can_flatten(self, schema: Schema, location: str) -> bool:
-        if schema.get("type") != "object" or "properties" not in schema or "patternProperties" in schema:
-            return False
-        return schema.get("additionalProperties", False) is False and location not in self._graph.recursive
+        return is_closed_object(schema) and location not in self._graph.recursive
 
     def _group(
         self,
@@ -206,17 +200,18 @@ class TableLayout:
             )
             self._errors.raise_if_any()
         self._check_names(schema["properties"], join(location, "properties"))
-        if path and schema.get("default", {}) != {}:
-            self._errors.add(join(location, "default"), "set the defaults on the properties of this object")
+        defaults = schema.get("default") or {}
+        if not isinstance(defaults, dict) or not defaults.keys() <= schema["properties"].keys():
+            self._errors.add(join(location, "default"), "the default must be an object with the properties of this one")
+            defaults = {}
         needed = set(schema.get("required", ()))
         for name, inner in schema["properties"].items():
-            found, where = self._resolve(inner, join(location, "properties", name))
+            found, where = self._resolver.resolve(inner, join(location, "properties", name))
+            if name in defaults:
+                found = found | {"default": defaults[name]}
             group.members[name] = self._member((*path, name), found, where, name in needed, table, children)
         for name in sorted(needed - schema["properties"].keys()):
             self._errors.add(join(location, "required"), f"`{name}` is required, but not defined in `properties`")
-        if group.sparse and group.lists:
-            message = "an optional object cannot contain a list: require it, or add defaults to what it requires"
-            self._errors.add(location, message)
         return group
 
     def _member(
@@ -229,7 +224,16 @@ class TableLayout:
         children: list[RowLayout],
     ) -> Column | ObjectLayout | NestedList:
         if self._can_flatten(schema, location):
-            return self._group(path, schema, location, required, table, children)
+            tables: list[RowLayout] = []
+            group = self._group(path, schema, location, required, table, tables)
+            if _columns_can_hold(group):
+                children += tables
+                return group
+            parts: list[Column | RowLayout] = [*group.leaves, *tables]
+            for part in parts:
+                if part.schema.get("x-sql"):
+                    message = f"x-sql has no effect here: the optional object {'.'.join(path)} is stored as JSON"
+                    self._errors.add(join(part.location, "x-sql"), message)
         if schema.get("type") == "array" and self._is_table(schema, location):
             name = f"{table}.{'.'.join(path)}"
             children.extend(self._table(name, schema, location, table, path))
@@ -242,33 +246,26 @@ class TableLayout:
     def _is_table(self, schema: Schema, location: str) -> bool:
         if "prefixItems" in schema or not isinstance(schema.get("items"), dict) or location in self._graph.recursive:
             return False
-        return self._can_flatten(*self._document.resolve(schema["items"], join(location, "items"), self._errors))
+        if schema.get("uniqueItems") or schema.get("default") not in (None, []):
+            return False
+        items, where = self._probe.resolve(schema["items"], join(location, "items"))
+        return items.get("type") == "object" and self._can_flatten(items, where)
 
     def _column(self, path: tuple[str, ...], schema: Schema, location: str, required: bool) -> Column:
-        types = schema.get("type", [])
-        kinds = frozenset([types] if isinstance(types, str) else types)
-        if "type" not in schema and schema.keys() & {"enum", "const"}:
-            self._errors.add(location, "add the `type` of these values; it determines the column type")
-        if "boolean" in kinds and kinds & {"integer", "number"}:
-            self._errors.add(join(location, "type"), "a boolean and a number cannot share a column")
-        form = column_type(kinds - {"null"}, schema)
-        plain = kinds - {"null"} if kinds - {"null"} <= SCALARS else frozenset({"json"})
-        column = Column(".".join(path), path, *form, plain, schema, location, "null" in kinds, required)
+        kinds = frozenset(types_of(schema)) - {"null"}
+        nullable = "null" in types_of(schema) or (required and _accepts_everything(schema))
+        kind, form = column_type(kinds, schema)
+        plain = frozenset({"json"}) if kinds and form == "json" else kinds
+        column = Column(".".join(path), path, kind, form, plain, schema, location, nullable, required)
         default = schema.get("default")
-        where = join(location, "default")
-        if "default" not in schema or (default is None and column.nullable):
-            return column
-        if column.nullable:
-            self._errors.add(where, "a property that may be null cannot have another default")
+        if default is None:
             return column
         try:
             stored = column.from_tree(default)
         except InvalidValue as problem:
-            self._errors.add(where, str(problem))
+            self._errors.add(join(location, "default"), str(problem))
             return column
-        if stored is None:
-            self._errors.add(where, "null is not a valid value of this property")
-        return replace(column, default=stored)
+        return replace(column, required=True, stored_default=stored) if nullable else replace(column, default=stored)
 
     def _check_names(self, properties: Schema, location: str, tables: bool = False) -> None:
         seen: dict[str, str] = {}
@@ -281,6 +278,20 @@ class TableLayout:
             duplicate = seen.setdefault(name.lower(), name)
             if duplicate != name:
                 self._errors.add(where, f"{name!r} and {duplicate!r} differ only in case, which SQL ignores")
+
+
+def _columns_can_hold(group: ObjectLayout) -> bool:
+    """An object that can be absent or null needs all its columns to be NULL then, and only then (SPEC C685)."""
+    if not group.sparse:
+        return not group.nullable
+    has_stored_default = any(leaf.stored_default is not None for leaf in group.leaves)
+    return not (group.lists or has_stored_default or (group.nullable and group.schema.get("default") is not None))
+
+
+def _accepts_everything(schema: Schema) -> bool:
+    """Whether the schema is that of Python's `Any` or Zod's `unknown`."""
+    keywords = [name for name in schema if name not in ANNOTATIONS and not name.startswith("x-")]
+    return not keywords and schema.get("default") is None and not accepts_any(schema)
 
 
 def _name_error(name: str, table: bool) -> str | None:

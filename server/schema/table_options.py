@@ -141,8 +141,6 @@ class TableBuilder:
                 self._errors.add(join(column.location, "type"), "a key cannot be a number, only an integer or a string")
             elif column.form in ("json", "base64", "any"):
                 self._errors.add(column.location, "a key must be a string, an integer or a boolean")
-            elif column.nullable:
-                self._errors.add(join(column.location, "type"), "a key cannot be null")
             self._forbid_default(column, "key")
         return tuple(name for name in names if name in leaves) or ("_id",)
 

@@ -27,12 +27,13 @@ VALUE_KEYWORDS: Keywords = {
     ),
     "enum": Keyword(
         '"color": {"type": "string", "enum": ["red", "blue"]}',
-        "Only these values are valid. Requires a `type`. Forms offer them as choices.",
+        "Only these values are valid. Forms offer them as choices.",
     ),
-    "const": Keyword('"kind": {"type": "string", "const": "sign"}', "Only this value is valid. Requires a `type`."),
+    "const": Keyword('"kind": {"type": "string", "const": "sign"}', "Only this value is valid."),
     "default": Keyword(
         '"size": {"type": "number", "default": 1}',
-        "What the page, forms and the view `sign_full` show while there is no value. The column itself is NULL.",
+        "What the page, forms and the view `sign_full` show while there is no value. The column itself is NULL, "
+        "unless the property also accepts null: then new rows store the default.",
     ),
     "title": Keyword(
         '"size": {"type": "number", "title": "Font size"}',
@@ -56,20 +57,22 @@ VALUE_KEYWORDS: Keywords = {
     "deprecated": Keyword('"size": {"type": "number", "deprecated": true}', UNUSED),
     "writeOnly": Keyword('"name": {"type": "string", "writeOnly": true}', UNUSED),
     "$comment": Keyword('"name": {"type": "string", "$comment": "as printed"}', UNUSED),
+    "id": Keyword('"name": {"type": "string", "id": "Name"}', "A note that some versions of Zod write."),
 }
 TEXT_KEYWORDS: Keywords = {
     "minLength": Keyword('"name": {"type": "string", "minLength": 1}', "The smallest number of characters."),
     "maxLength": Keyword('"name": {"type": "string", "maxLength": 80}', "The largest number of characters."),
     "pattern": Keyword(
         '"name": {"type": "string", "pattern": "^[A-Z]"}',
-        "A regular expression that matches the text, as in JavaScript with the flag `u`. Lookaround, `\\b`, references "
-        "to groups, and patterns that could take very long are errors.",
+        "A regular expression that matches the text, as in JavaScript with the flag `u`. After a leading `(?i)`, "
+        "case is ignored. Lookbehind and references to groups are errors.",
     ),
     "contentEncoding": Keyword(
         '"icon": {"type": "string", "contentEncoding": "base64"}',
         "`base64` stores bytes: a BLOB in SQL, base64 text in the page.",
     ),
     "contentMediaType": Keyword('"icon": {"type": "string", "contentMediaType": "image/png"}', UNUSED),
+    "contentSchema": Keyword('"name": {"type": "string", "contentSchema": {"type": "array"}}', UNUSED),
 }
 NUMBER_KEYWORDS: Keywords = {
     "minimum": Keyword('"size": {"type": "number", "minimum": 1}', "The smallest value, also in forms."),
@@ -93,6 +96,10 @@ NESTED_KEYWORDS: Keywords = {
     ),
     "maxItems": Keyword(
         '"tags": {"type": "array", "maxItems": 9}', "The largest number of items, or of rows of a table."
+    ),
+    "uniqueItems": Keyword(
+        '"tags": {"type": "array", "uniqueItems": true}',
+        "No two items are equal. The list is stored as one JSON value.",
     ),
     "prefixItems": Keyword(
         '"range": {"type": "array", "prefixItems": [{"type": "number"}, {"type": "number"}]}',
@@ -127,6 +134,10 @@ CONDITION_KEYWORDS: Keywords = {
     "allOf": Keyword('"allOf": [{"required": ["size"]}, {"required": ["color"]}]', "All of these schemas must match."),
     "anyOf": Keyword('"anyOf": [{"required": ["size"]}, {"required": ["color"]}]', "At least one of them must match."),
     "oneOf": Keyword('"oneOf": [{"required": ["size"]}, {"required": ["color"]}]', "Exactly one of them must match."),
+    "discriminator": Keyword(
+        '"discriminator": {"propertyName": "name"}',
+        "Beside `oneOf` or `anyOf`: the property that tells the alternatives apart. It is required.",
+    ),
     "not": Keyword('"not": {"required": ["size", "color"]}', "This schema must not match."),
 }
 TOP_KEYWORDS: Keywords = {
@@ -141,7 +152,6 @@ KEYWORDS: Keywords = {
 }  # fmt: skip
 #: Why a keyword of JSON Schema is rejected, and what to use instead.
 UNSUPPORTED_KEYWORDS = {
-    "uniqueItems": "is not supported: it compares every item with every other; use a nested list with a key",
     "contains": "is not supported: list items are separate rows",
     "$dynamicRef": "is not supported; use $ref",
     "$id": "is allowed only at the top of a file",

@@ -11,6 +11,7 @@ from ..errors import MAX_ERRORS, Rejected
 from ..model import Change, Key, ListLimit, Reference, Row, ValidationError, Value
 from ..schema.contract import Contract
 from ..schema.contract_table import Table
+from ..schema.pattern_matching import PATTERN_SECONDS, limit_pattern_time
 from ..sql_syntax import quoted
 from . import row_sql
 from .stored_tables import StoredTable
@@ -141,6 +142,15 @@ class RowChecks:
 
     def check_rows(self, changes: Sequence[Change]) -> None:
         """Check the rows last read by `load_touched` against the contract, then list lengths and trees."""
+        with limit_pattern_time(PATTERN_SECONDS):
+            self._check_values()
+        if {change.op for change in changes} - {"u"}:
+            self._check_lengths()
+        self._check_trees()
+        if self._contract.shared_texts:
+            check_text_limits(self._connection, self._contract, changes)
+
+    def _check_values(self) -> None:
         errors: list[ValidationError] = []
         for name, key, touch, found in self._loaded:
             table = self._contract.tables.get(name)
@@ -158,11 +168,6 @@ class RowChecks:
         if errors:
             first = errors[0]
             raise Rejected("invalid", f"{first.table} {first.key}: {first.pointer}: {first.message}", tuple(errors))
-        if {change.op for change in changes} - {"u"}:
-            self._check_lengths()
-        self._check_trees()
-        if self._contract.shared_texts:
-            check_text_limits(self._connection, self._contract, changes)
 
     def _read_rows(self, shape: StoredTable, keys: list[Value]) -> dict[Key, Row]:
         found: dict[Key, Row] = {}

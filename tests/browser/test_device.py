@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from playwright.sync_api import Page, Playwright, sync_playwright
+from playwright.sync_api import Error, Page, Playwright, sync_playwright
 
 from scripts.browser import FLAGS, find
 from tests.browser.conftest import TIMEOUT
@@ -183,3 +183,26 @@ def test_status_says_that_edits_are_in_memory_if_the_files_were_deleted(kind: st
         add(page, "cleared")
         page.wait_for_function("() => store.status.storage === 'memory' && store.status.pending === 0")
         assert shown_titles(page) == ["cleared", "stored"]
+
+
+def test_patterns_are_loaded_on_demand_and_checked_without_a_server(tmp_path: Path) -> None:  # C680, C690
+    has_engine = "() => performance.getEntriesByType('resource').some(({ name }) => name.endsWith('/patterns.js'))"
+    contract = json.loads((ROOT / "contracts/todo.schema.json").read_text())
+    contract["properties"]["todo"]["items"]["properties"]["title"]["pattern"] = "^(?!b)(a+)+$"
+    with device_and_server(tmp_path) as (device, server), device.browser() as page:
+        assert not page.evaluate(has_engine)
+        server.create("Patterns", contract)
+        index = tmp_path / "app/index.html"
+        index.with_name("patterns.html").write_text(index.read_text().replace("name:List", "name:Patterns"))
+        page.goto(f"{device.origin}/app/patterns.html")
+        page.wait_for_function("() => window.store?.status.connection === 'online'")
+        add(page, "a")
+        page.wait_for_function("() => store.status.pending === 0")
+        server.kill()
+
+        page.reload()
+        page.wait_for_function("() => window.store")
+        assert page.evaluate(has_engine)
+        with pytest.raises(Error, match="does not match the pattern"):
+            add(page, "a" * 60 + "!")
+        assert shown_titles(page) == ["a"]

@@ -65,18 +65,17 @@ export class Document {
       (pointer) => pointer === goal || this.reaches(pointer, goal, seen),
     );
   }
+}
 
-  /** Whether this is an object whose properties become columns. */
-  flattens({ schema, pointer }: ResolvedSchema): boolean {
-    const closed = (schema.additionalProperties ?? false) === false && schema.patternProperties === undefined;
-    return schema.type === 'object' && schema.properties !== undefined && closed && !this.recursive(pointer);
-  }
+/** Whether the schema describes an object, or null, and lists all its properties. */
+export function isClosedObject(schema: Schema): boolean {
+  const isClosed = (schema.additionalProperties ?? false) === false && schema.patternProperties === undefined;
+  const types = typesOf(schema).filter((type) => type !== 'null');
+  return types.join() === 'object' && schema.properties !== undefined && isClosed;
+}
 
-  /** Whether this is an array of such objects, which becomes a child table. */
-  isRows({ schema, pointer }: ResolvedSchema): boolean {
-    if (schema.type !== 'array' || schema.prefixItems !== undefined || this.recursive(pointer)) return false;
-    return isObject(schema.items) && this.flattens(this.follow(schema.items, `${pointer}/items`));
-  }
+export function typesOf(schema: Schema): string[] {
+  return [schema.type ?? []].flat() as string[];
 }
 
 /** Pointers of the subschemas, except `$defs`, which only count where they are referenced. */
@@ -92,7 +91,7 @@ function subschemaPointers(schema: Schema, pointer: string): string[] {
   return found;
 }
 
-function pointerOfRef(ref: string): string {
+export function pointerOfRef(ref: string): string {
   return decodeURIComponent(ref.slice(1));
 }
 
@@ -121,15 +120,19 @@ const ANNOTATIONS = new Set([
   'x-sql',
 ]);
 
+export function isAnnotation(keyword: string): boolean {
+  return ANNOTATIONS.has(keyword) || keyword.startsWith('x-');
+}
+
 /** Combines two schemas that must both hold. Annotations of the outer one take precedence. */
-function mergeSchemas(inner: Schema, outer: Schema): Schema {
+export function mergeSchemas(inner: Schema, outer: Schema): Schema {
   const merged: Schema = { ...inner };
   const conflicting: Schema = {};
   for (const [name, value] of Object.entries(outer)) {
     if (name === 'x-sql' && name in inner) merged[name] = { ...(inner[name] as Schema), ...(value as Schema) };
     else if (name === 'required')
       merged[name] = [...new Set([...((inner[name] ?? []) as string[]), ...(value as string[])])];
-    else if (!(name in inner) || ANNOTATIONS.has(name) || name.startsWith('x-')) merged[name] = value;
+    else if (!(name in inner) || isAnnotation(name)) merged[name] = value;
     else conflicting[name] = value;
   }
   if (Object.keys(conflicting).length > 0) merged.allOf = [...((merged.allOf ?? []) as Schema[]), conflicting];
@@ -147,13 +150,14 @@ export function propertiesOf(schema: Schema): [string, Schema][] {
 const SCALARS = new Set(['string', 'integer', 'number', 'boolean']);
 
 export function leafOf(name: string, column: string, schema: Schema, required: boolean): Leaf {
-  const declaredTypes = new Set([schema.type ?? []].flat() as string[]);
-  // Without a `type`, a JSON null cannot be told apart from a missing value.
-  const nullable = declaredTypes.delete('null');
-  const scalar = declaredTypes.size > 0 && [...declaredTypes].every((kind) => SCALARS.has(kind));
-  const kinds = sqlOf(schema).any ? ANY_KINDS : scalar ? declaredTypes : new Set<string>();
+  const types = new Set(typesOf(schema));
+  const nullable = types.delete('null') || (required && acceptsEverything(schema));
+  // SQLite cannot tell true from 1.
+  const isAmbiguous = types.has('boolean') && (types.has('integer') || types.has('number'));
+  const isScalar = [...types].every((kind) => SCALARS.has(kind)) && !isAmbiguous;
+  const kinds = sqlOf(schema).any ? ANY_KINDS : isScalar ? types : new Set<string>();
   const [type, form] = typeOf(kinds, schema);
-  const value = schema.default === undefined ? undefined : freeze(schema.default as Tree);
+  const value = freeze((schema.default ?? null) as Tree) ?? undefined;
   return {
     kind: 'leaf',
     name,
@@ -162,12 +166,19 @@ export function leafOf(name: string, column: string, schema: Schema, required: b
     form,
     kinds,
     schema,
-    required,
+    required: required || (nullable && value !== undefined),
     nullable,
-    default: value === null ? undefined : value,
+    default: nullable ? undefined : value,
+    storedDefault: nullable ? value : undefined,
     index: -1,
     retyped: false,
   };
+}
+
+/** Whether the schema is that of Python's `Any` or Zod's `unknown`. */
+function acceptsEverything(schema: Schema): boolean {
+  const hasNoRules = Object.keys(schema).every(isAnnotation);
+  return hasNoRules && (schema.default ?? null) === null && !sqlOf(schema).any;
 }
 
 /** The types that `x-sql.any` allows in a column. */

@@ -25,6 +25,8 @@ export interface Leaf {
   schema: Record<string, unknown>;
   /** undefined: no default. */
   default: Tree | undefined;
+  /** The default of a nullable property. NULL stands for null there, so new rows store this value. */
+  storedDefault: Tree | undefined;
   /** Index of its value in a row that is read with all columns. */
   index: number;
   required: boolean;
@@ -49,6 +51,8 @@ export interface Branch {
   former: Map<string, Node | undefined>;
   /** Whether the object is missing while all its leaves are NULL, because defaults alone would not make it valid. */
   sparse: boolean;
+  /** What a sparse object reads as while it is missing: null if it is required and nullable. */
+  absent: null | undefined;
   /** All leaves at or below it. */
   leaves: Leaf[];
   /** All lists at or below it, except those inside other lists. */

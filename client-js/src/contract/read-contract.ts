@@ -1,8 +1,19 @@
 /** Creates the model of a contract from its JSON Schema document, which the server has bundled and validated. */
 import { isObject } from '../capture/wire.js';
 import type { Branch, Contract, ContractChange, List, Node, Table } from './model.js';
-import { Document, join, leafOf, propertiesOf, sqlOf, type ResolvedSchema, type Schema } from './contract-schema.js';
+import {
+  Document,
+  isClosedObject,
+  join,
+  leafOf,
+  propertiesOf,
+  sqlOf,
+  typesOf,
+  type ResolvedSchema,
+  type Schema,
+} from './contract-schema.js';
 import { blankOf } from './rows-to-trees.js';
+import { SchemaResolver } from './unions.js';
 
 const TEXT_UPDATES: ResolvedSchema = {
   pointer: '',
@@ -31,10 +42,13 @@ export function readContract(document: Schema, hash: string, changes: readonly C
 class Reader {
   readonly tables = new Map<string, Table>();
 
+  private readonly resolver: SchemaResolver;
+
   constructor(private readonly document: Document) {
+    this.resolver = new SchemaResolver(document);
     for (const [name, schema] of propertiesOf(document.value)) {
-      const place = document.follow(schema, join('/properties', name));
-      if (place.schema.type === 'array') this.rows(name, place, undefined);
+      const place = this.resolver.resolve(schema, join('/properties', name));
+      if (typesOf(place.schema).includes('array')) this.rows(name, place, undefined);
       else this.singleton(name, place);
     }
   }
@@ -50,7 +64,7 @@ class Reader {
 
   /** Reads a top-level table or, with a parent, a nested list. */
   private rows(name: string, { schema, pointer }: ResolvedSchema, parent: Table | undefined): Table {
-    const items = this.document.follow(isObject(schema.items) ? schema.items : {}, `${pointer}/items`);
+    const items = this.resolver.resolveRows(isObject(schema.items) ? schema.items : {}, `${pointer}/items`);
     const table = emptyTable(name);
     const sql = { ...sqlOf(items.schema), ...sqlOf(schema) };
     const hasId = propertiesOf(items.schema).some(([property]) => property === 'id');
@@ -66,7 +80,7 @@ class Reader {
     for (const column of parent?.key ?? []) table.types.set(`_parent.${column}`, parent!.types.get(column)!);
     if (table.hidden) table.types.set(table.own[0]!, table.own[0] === '_id' ? 'TEXT' : 'INTEGER');
     if (table.order === '_order') table.types.set('_order', 'TEXT');
-    return this.finish(table, items);
+    return this.finish(table, { ...items, schema: { ...items.schema, default: null } });
   }
 
   private finish(table: Table, place: ResolvedSchema): Table {
@@ -75,7 +89,7 @@ class Reader {
     for (const name of table.own) this.keyType(table, place.schema, name);
     this.fill(table, table.root, place);
     table.columns = [...new Set([...table.key, ...table.types.keys()])];
-    finishBranch(table.root, table.columns, true);
+    finishBranch(table.root, table.columns);
     return table;
   }
 
@@ -83,7 +97,7 @@ class Reader {
     let property: Schema | undefined = schema;
     for (const name of column.split('.')) {
       const found: Schema | undefined = property && Object.fromEntries(propertiesOf(property))[name];
-      property = found && this.document.follow(found, '').schema;
+      property = found && this.resolver.resolve(found, '').schema;
     }
     if (property !== undefined) table.types.set(column, leafOf(column, column, property, true).type);
   }
@@ -91,10 +105,18 @@ class Reader {
   private fill(table: Table, branch: Branch, { schema, pointer }: ResolvedSchema): void {
     branch.schema = schema;
     const required = new Set((schema.required ?? []) as string[]);
+    const defaults = (schema.default || {}) as Schema;
     for (const [name, inner] of propertiesOf(schema)) {
-      const place = this.document.follow(inner, join(`${pointer}/properties`, name));
+      const place = this.resolver.resolve(inner, join(`${pointer}/properties`, name));
+      if (Object.hasOwn(defaults, name)) place.schema = { ...place.schema, default: defaults[name] };
       const node = this.node(table, branch, name, place, required.has(name));
       branch.properties.set(name, node);
+      if (node.kind === 'leaf') branch.leaves.push(node);
+      if (node.kind === 'list') branch.lists.push(node);
+      if (node.kind === 'branch') {
+        branch.leaves.push(...node.leaves);
+        branch.lists.push(...node.lists);
+      }
       for (const former of node.kind === 'list' ? node.table.formerNames : formerNamesOf(sqlOf(place.schema)))
         branch.former.set(former, node);
     }
@@ -102,13 +124,16 @@ class Reader {
 
   private node(table: Table, parent: Branch, name: string, place: ResolvedSchema, required: boolean): Node {
     const column = parent.prefix ? `${parent.prefix}.${name}` : name;
-    if (this.document.flattens(place)) {
+    if (this.flattens(place)) {
       const branch = emptyBranch(name, column);
-      branch.sparse = !required;
       this.fill(table, branch, place);
-      return branch;
+      const isNullable = typesOf(place.schema).includes('null');
+      branch.sparse = (isNullable || !required) && requiresValues(branch);
+      branch.absent = isNullable && required ? null : undefined;
+      if (columnsCanHold(branch, isNullable)) return branch;
+      this.discard(table, branch);
     }
-    if (this.document.isRows(place)) {
+    if (this.isRows(place)) {
       const list: List = { kind: 'list', name, table: this.rows(`${table.name}.${column}`, place, table) };
       table.children.push(list);
       return list;
@@ -121,29 +146,49 @@ class Reader {
     }
     return leaf;
   }
+
+  private flattens({ schema, pointer }: ResolvedSchema): boolean {
+    return isClosedObject(schema) && !this.document.recursive(pointer);
+  }
+
+  /** Whether this is an array of objects that becomes a child table. */
+  private isRows({ schema, pointer }: ResolvedSchema): boolean {
+    if (schema.type !== 'array' || schema.prefixItems !== undefined || this.document.recursive(pointer)) return false;
+    if (!isObject(schema.items) || schema.uniqueItems || JSON.stringify(schema.default ?? []) !== '[]') return false;
+    const items = this.resolver.resolve(schema.items, `${pointer}/items`);
+    return items.schema.type === 'object' && this.flattens(items);
+  }
+
+  /** Removes the columns and tables of an object that is stored as JSON after all. */
+  private discard(table: Table, { leaves, lists, prefix }: Branch): void {
+    for (const leaf of leaves) table.types.delete(leaf.column);
+    table.children = table.children.filter((list) => !lists.includes(list));
+    for (const name of this.tables.keys()) if (name.startsWith(`${table.name}.${prefix}.`)) this.tables.delete(name);
+  }
 }
 
-/**
- * Derives leaves, lists, whether the object may be missing, and its blank value. Returns whether defaults alone do not
- * make it valid.
- */
-function finishBranch(branch: Branch, columns: string[], root = false): boolean {
-  let needsValue = false;
+/** Whether defaults alone do not make the object valid. */
+function requiresValues({ properties }: Branch): boolean {
+  return [...properties.values()].some((node) => {
+    if (node.kind === 'leaf') return node.required && node.default === undefined && !node.nullable;
+    return node.kind === 'branch' && !node.sparse && requiresValues(node);
+  });
+}
+
+/** An object that can be missing or null needs all its columns to be NULL then, and only then (SPEC C685). */
+function columnsCanHold({ sparse, lists, leaves, schema }: Branch, isNullable: boolean): boolean {
+  if (!sparse) return !isNullable;
+  if (isNullable && (schema.default ?? null) !== null) return false;
+  return lists.length === 0 && leaves.every((leaf) => leaf.storedDefault === undefined);
+}
+
+/** Derives the indexes of the leaves and the blank values. */
+function finishBranch(branch: Branch, columns: string[]): void {
   for (const node of branch.properties.values()) {
-    if (node.kind === 'branch') {
-      const optional = node.sparse;
-      needsValue = (finishBranch(node, columns) && !optional) || needsValue;
-    }
-    if (node.kind === 'leaf') {
-      node.index = columns.indexOf(node.column);
-      branch.leaves.push(node);
-      needsValue ||= node.required && node.default === undefined && !node.nullable;
-    } else if (node.kind === 'list') branch.lists.push(node);
-    else branch.leaves.push(...node.leaves), branch.lists.push(...node.lists);
+    if (node.kind === 'branch') finishBranch(node, columns);
+    if (node.kind === 'leaf') node.index = columns.indexOf(node.column);
   }
-  branch.sparse = !root && branch.sparse && needsValue;
   branch.blank = blankOf(branch);
-  return needsValue;
 }
 
 function formerNamesOf({ renamedFrom = [] }: Schema): string[] {
@@ -179,6 +224,7 @@ function emptyBranch(name: string, prefix: string): Branch {
     properties: new Map(),
     former: new Map(),
     sparse: false,
+    absent: undefined,
     leaves: [],
     lists: [],
     blank: undefined,

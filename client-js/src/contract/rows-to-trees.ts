@@ -47,7 +47,7 @@ export function isBlank(branch: Branch, row: readonly Value[]): boolean {
 /** undefined: the object is missing. */
 export function showBranch(branch: Branch, row: readonly Value[], listsOf: ListsOf): Tree | undefined {
   if (isBlank(branch, row)) {
-    if (branch.sparse) return undefined;
+    if (branch.sparse) return branch.absent;
     if (branch.blank !== undefined) return branch.blank;
   }
   const fields: Fields = {};
@@ -81,9 +81,9 @@ export function blankOf(branch: Branch): Tree | undefined {
   if (branch.lists.length > 0) return undefined;
   const fields: Fields = {};
   for (const node of branch.properties.values()) {
+    if (node.kind === 'list') continue;
     const name = shownName(branch.former, node);
-    const value =
-      node.kind === 'leaf' ? showLeaf(node, null) : node.kind === 'branch' && !node.sparse ? node.blank : undefined;
+    const value = node.kind === 'leaf' ? showLeaf(node, null) : node.sparse ? node.absent : node.blank;
     if (name !== undefined && value !== undefined) put(fields, name, freeze(value));
   }
   return freezeBranch(branch, fields);

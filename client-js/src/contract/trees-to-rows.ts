@@ -7,7 +7,7 @@ import { memo } from '../memo.js';
 import { isWellFormed } from '../engine/sql-error.js';
 import { canonical } from './canonical.js';
 import { propertyOf, shownName, type Branch, type Leaf, type List } from './model.js';
-import { join } from './contract-schema.js';
+import { join, typesOf } from './contract-schema.js';
 
 /** The changes of one row: values by column, and the nested lists to replace. */
 export interface RowWrite {
@@ -43,14 +43,18 @@ export function spread(branch: Branch, value: Tree, mode: Mode, into: RowWrite, 
     // A pinned page cannot have read a property that it has no name for.
     if (provided === undefined && (mode === 'merge' || shownName(branch.former, node) === undefined)) continue;
     const inner = join(pointer, name);
-    if (node.kind === 'leaf') into.cells.set(node.column, storeLeaf(node, provided ?? null, inner));
+    if (node.kind === 'leaf')
+      into.cells.set(
+        node.column,
+        storeLeaf(node, provided === undefined ? (node.storedDefault ?? null) : provided, inner),
+      );
     else if (node.kind === 'branch') spread(node, provided ?? null, mode, into, inner);
     else into.lists.push([node, listOf(provided ?? null, inner), inner]);
   }
 }
 
 function reset(branch: Branch, into: RowWrite): void {
-  for (const leaf of branch.leaves) into.cells.set(leaf.column, null);
+  for (const leaf of branch.leaves) into.cells.set(leaf.column, storeLeaf(leaf, leaf.storedDefault ?? null, ''));
   for (const list of branch.lists) into.lists.push([list, [], '']);
 }
 
@@ -81,7 +85,7 @@ const BOOLEAN_CONVERSIONS = new Map<Tree, Tree>([
 
 /** Converts a value of another type like an upgrade of the contract does. undefined: it does not fit. */
 export function coerce(leaf: Leaf, value: Tree): Tree | undefined {
-  if (leaf.form === 'json') return leaf.schema.type === 'array' && !Array.isArray(value) ? [value] : value;
+  if (leaf.form === 'json') return isList(leaf) && !Array.isArray(value) ? [value] : value;
   const single = Array.isArray(value) && value.length === 1 ? value[0]! : value;
   for (const convert of [
     () => single,
@@ -99,6 +103,14 @@ export function coerce(leaf: Leaf, value: Tree): Tree | undefined {
     }
   }
   return undefined;
+}
+
+function isList({ schema }: Leaf): boolean {
+  return (
+    typesOf(schema)
+      .filter((type) => type !== 'null')
+      .join() === 'array'
+  );
 }
 
 /** The stored form of a value, also if it is the default. */

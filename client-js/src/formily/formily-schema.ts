@@ -63,12 +63,15 @@ function defaultComponent(node: FieldNode): FormilySchema {
   };
 }
 
+/** A slider has too few pixels for more. */
+const MAX_SLIDER_RANGE = 10_000;
+
 function componentName({ kind, choices, format, minimum, maximum }: FieldNode): string {
   if (choices !== undefined) return 'Select';
   if (format === 'color') return 'ColorPicker';
   if (kind === 'boolean') return 'Switch';
   if (kind === 'list') return 'ArrayTable';
   if (kind === 'integer' || kind === 'number')
-    return minimum !== undefined && maximum !== undefined ? 'Slider' : 'NumberPicker';
+    return (maximum ?? Infinity) - (minimum ?? -Infinity) <= MAX_SLIDER_RANGE ? 'Slider' : 'NumberPicker';
   return kind === 'string' ? 'Input' : 'Input.TextArea';
 }

@@ -6,6 +6,7 @@ import type { Tree } from '../api.js';
 import type { Contract, Leaf, Node, Table } from '../contract/model.js';
 import { readContract } from '../contract/read-contract.js';
 import { sqlOf } from '../contract/contract-schema.js';
+import { listedValues } from '../contract/unions.js';
 import { parsePath } from '../paths/place.js';
 import { memo } from '../memo.js';
 
@@ -95,12 +96,17 @@ const KINDS: Record<string, FieldNode['kind']> = {
 
 function leafNode(leaf: Leaf): FieldNode {
   const { schema, form, kinds } = leaf;
-  const [kind] = kinds;
+  // A text holds every decimal exactly, and Pydantic accepts decimals as numbers or texts.
+  const isDecimal = 'anyOf' in schema && kinds.size === 2 && kinds.has('string') && kinds.has('number');
+  const kind = isDecimal ? 'string' : kinds.size === 1 ? [...kinds][0] : leaf.type === 'REAL' ? 'number' : undefined;
+  // Zod writes the range of its number types as limits.
   const number = (keyword: string): number | undefined =>
-    typeof schema[keyword] === 'number' ? (schema[keyword] as number) : undefined;
+    typeof schema[keyword] === 'number' && Math.abs(schema[keyword]) < Number.MAX_SAFE_INTEGER
+      ? schema[keyword]
+      : undefined;
   return {
     ...labelsOf(leaf.name, schema),
-    kind: form === 'base64' ? 'bytes' : ((kinds.size === 1 ? KINDS[kind!] : undefined) ?? 'json'),
+    kind: form === 'base64' ? 'bytes' : (KINDS[kind ?? ''] ?? 'json'),
     ...omitUndefined({
       default: leaf.default,
       minimum: number('minimum') ?? number('exclusiveMinimum'),
@@ -108,11 +114,11 @@ function leafNode(leaf: Leaf): FieldNode {
       step: number('multipleOf') ?? (kind === 'integer' ? 1 : undefined),
       maxLength: number('maxLength'),
       references: text(sqlOf(schema).references),
-      choices: (schema.enum ?? ('const' in schema ? [schema.const] : undefined)) as Tree[] | undefined,
+      choices: listedValues(schema)?.filter((value) => value !== null) as Tree[] | undefined,
       format: text(schema.format),
       sharedText: sqlOf(schema).sharedText as FieldNode['sharedText'],
     }),
-    required: leaf.required,
+    required: leaf.required && !leaf.nullable,
     fields: [],
   };
 }

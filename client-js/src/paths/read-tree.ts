@@ -47,7 +47,8 @@ export function readRow(db: RowSource, table: Table, key: Key): Value[] | undefi
 
 function readBranch(db: RowSource, place: BranchPlace): Tree | undefined {
   const row = readRow(db, place.table, place.key);
-  if (row === undefined || place.sparse.some((branch) => isBlank(branch, row))) return undefined;
+  if (row === undefined || place.sparse.some((branch) => branch !== place.node && isBlank(branch, row)))
+    return undefined;
   return showBranch(place.node, row, (list) => readItems(db, list.table, place.key).map((item) => item.tree));
 }
 

@@ -12,6 +12,7 @@ import { readPlace } from '../paths/read-tree.js';
 import { Paths, type Place } from '../paths/place.js';
 import { readCommits, type Identity } from '../sync/server-messages.js';
 import { EditRules } from '../validate/edit.js';
+import { loadPatternEngine } from '../validate/patterns.js';
 
 const POSITION = 'SELECT project FROM main."_sharelite" WHERE id=1';
 const CONTRACT = 'SELECT contract_hash, contract FROM main."_sharelite" WHERE id=2';
@@ -86,6 +87,8 @@ export class LoadedProject {
       throw new StoreError('bad_file', 'the database has no contract');
     this.contract = readContract(JSON.parse(text) as Record<string, unknown>, hash, readContractChanges(this.db));
     this.paths = new Paths(this.contract);
+    // `openStore` waits for this. If an upgrade brings the first pattern, only the server checks it for a moment.
+    void loadPatternEngine(this.contract.document);
     // Validation needs a model that `pinContract` does not change.
     this.rules = new EditRules(readContract(this.contract.document, hash));
   }

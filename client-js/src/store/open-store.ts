@@ -16,6 +16,7 @@ import { ENGINE_WITHIN, within } from '../sync/timeouts.js';
 import { platform as world, type Platform } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
+import { waitForPatternEngine } from '../validate/patterns.js';
 import { LoadedProject, type OpenedProject } from './loaded.js';
 import { LiveStore } from './store.js';
 import type { DevicePlatform } from '../device/device-platform.js';
@@ -45,6 +46,7 @@ export async function openStoreOn(options: OpenOptions, overrides: Partial<Devic
     };
     const stored = await device?.load(engine);
     const { loaded, who } = stored ?? (await download(await http.project(options)));
+    await waitForPatternEngine(loaded.contract.document, platform.timers);
     const { project } = loaded;
     const outbox = new Outbox(client, project, device);
     const store = new LiveStore(loaded, (await engine()).name, outbox, platform, who);

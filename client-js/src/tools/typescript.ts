@@ -6,8 +6,10 @@ import { canonical } from '../contract/canonical.js';
 import type { Branch, Contract, Leaf, Node, Table } from '../contract/model.js';
 import { readContract } from '../contract/read-contract.js';
 import { isObject } from '../capture/wire.js';
-import { Document, sqlOf, propertiesOf, type Schema } from '../contract/contract-schema.js';
 import { toHex } from '../capture/base64.js';
+import { Document, sqlOf, propertiesOf, stepsOf, type Schema } from '../contract/contract-schema.js';
+import { listedValues, unionKeyword } from '../contract/unions.js';
+import { memo } from '../memo.js';
 
 const IDENTIFIER = /^[A-Za-z_$][\p{L}\p{N}_$]*$/u;
 const SCALARS: Record<string, string> = {
@@ -32,6 +34,8 @@ class Writer {
   private readonly names = new Map<string, string>();
   /** The names of the interfaces for new rows. */
   private readonly inputs = new Map<string, string>();
+  /** The names of the types of recursive schemas, by pointer. */
+  private readonly recursive = new Map<string, string>();
   private readonly document: Document;
 
   constructor(
@@ -48,6 +52,11 @@ class Writer {
     const name = canonical(this.name || (document.title ?? 'a contract'));
     yield `// Made by sharelite from ${name} (${hash.slice(0, 12)}). Do not edit.`;
     for (const table of tables.values()) if (!table.text) yield* this.interfaces(table);
+    // The map grows during this loop if one recursive schema refers to another.
+    for (const [pointer, alias] of this.recursive) {
+      yield '';
+      yield `export type ${alias} = ${union(this.alternatives(this.document.at(pointer) as Schema, 0))};`;
+    }
     const top = [...tables.values()].filter((table) => table.parent === undefined);
     yield '';
     yield '/** The whole project. */';
@@ -85,7 +94,7 @@ class Writer {
       .map((word) => [...word].map((letter, at) => (at === 0 ? letter.toUpperCase() : letter)).join(''))
       .join('');
     if (!IDENTIFIER.test(pascal) || pascal === 'Project') pascal = `Part${pascal}`;
-    const taken = new Set([...this.names.values(), ...this.inputs.values()]);
+    const taken = new Set([...this.names.values(), ...this.inputs.values(), ...this.recursive.values()]);
     let free = pascal;
     for (let n = 2; taken.has(free); n++) free = `${pascal}${n}`;
     return free;
@@ -95,15 +104,16 @@ class Writer {
     for (const [name, node] of branch.properties) {
       if (node.kind === 'leaf') {
         yield* comment(node.schema, indent);
-        const always = node.required || node.default !== undefined || table.own.includes(node.column);
-        yield `${indent}${property(name)}${always ? '' : '?'}: ${this.leaf(node)};`;
+        const isKey = table.own.includes(node.column);
+        const always = node.required || node.default !== undefined || isKey;
+        yield `${indent}${property(name)}${always ? '' : '?'}: ${this.leaf(node, node.required && !isKey)};`;
       } else if (node.kind === 'list') {
         yield `${indent}${property(name)}: ${this.names.get(node.table.name)}[];`;
       } else {
         yield* comment(node.schema, indent);
-        yield `${indent}${property(name)}${node.sparse ? '?' : ''}: {`;
+        yield `${indent}${property(name)}${node.sparse && node.absent === undefined ? '?' : ''}: {`;
         yield* this.members(table, node, `${indent}  `);
-        yield `${indent}};`;
+        yield `${indent}}${node.absent === null ? ' | null' : ''};`;
       }
     }
   }
@@ -126,23 +136,35 @@ class Writer {
   }
 
   /** NULL is read as null only if the property is required; otherwise, the property is missing. */
-  private leaf({ schema, nullable, required }: Leaf, withNull = required): string {
-    const shown =
-      nullable && !withNull ? { ...schema, type: kindsOf(schema).filter((kind) => kind !== 'null') } : schema;
-    return this.type(shown, 0);
+  private leaf({ schema }: Leaf, withNull: boolean): string {
+    const types = this.alternatives(schema, 0);
+    return union(withNull ? types : types.filter((type) => type !== 'null')) || 'never';
   }
 
   /** Converts a JSON Schema to a type; `unknown` if TypeScript cannot express it. */
   private type(schema: unknown, depth: number): string {
-    const found = this.document.follow(schema as Schema | boolean, '').schema;
-    if (depth > MAX_DEPTH) return 'unknown';
-    if (sqlOf(found).any) return 'string | number | bigint | Uint8Array';
-    if ('const' in found || 'enum' in found)
-      return ((found.enum as unknown[] | undefined) ?? [found.const]).map(canonical).join(' | ');
-    for (const keyword of ['oneOf', 'anyOf'])
-      if (!('type' in found) && Array.isArray(found[keyword]))
-        return union(found[keyword].map((one) => this.type(one, depth + 1)));
-    return union(kindsOf(found).map((kind) => this.kind(kind, found, depth))) || 'unknown';
+    return union(this.follow(schema, depth));
+  }
+
+  /** The members of the union type of a schema. A recursive schema gets a name. */
+  private follow(schema: unknown, depth: number): string[] {
+    const { pointer } = this.document.follow(schema as Schema | boolean, '');
+    if (pointer !== '' && this.document.recursive(pointer))
+      return [memo(this.recursive, pointer, () => this.uniqueName(`${stepsOf(pointer).at(-1)} value`))];
+    return this.alternatives(this.document.follow(schema as Schema | boolean, '').schema, depth);
+  }
+
+  private alternatives(schema: Schema, depth: number): string[] {
+    if (depth > MAX_DEPTH) return ['unknown'];
+    if (sqlOf(schema).any) return ['string', 'number', 'bigint', 'Uint8Array'];
+    const values = listedValues(schema);
+    if (values !== undefined) return values.length > 0 ? values.map((value) => canonical(value)) : ['never'];
+    const keyword = 'properties' in schema || 'items' in schema ? undefined : unionKeyword(schema);
+    const inner = keyword ? (schema[keyword] as unknown[]).flatMap((one) => this.follow(one, depth + 1)) : ['unknown'];
+    if (!inner.includes('unknown')) return inner;
+    if ('type' in schema) return kindsOf(schema).map((kind) => this.kind(kind, schema, depth));
+    const [only, second] = (schema.allOf ?? []) as unknown[];
+    return only !== undefined && second === undefined ? this.follow(only, depth + 1) : inner;
   }
 
   private kind(kind: string, schema: Schema, depth: number): string {
@@ -152,7 +174,7 @@ class Writer {
 
   private array(schema: Schema, depth: number): string {
     const first = ((schema.prefixItems ?? []) as unknown[]).map((item) => this.type(item, depth + 1));
-    const rest = schema.items ?? true;
+    const rest = schema.maxItems === first.length ? false : (schema.items ?? true);
     if (first.length === 0) return rest === false ? '[]' : `(${this.type(rest, depth + 1)})[]`;
     const minItems = (schema.minItems as number | undefined) ?? 0;
     const items = first.map((text, at) => (at >= minItems ? `${text}?` : text));
@@ -166,8 +188,15 @@ class Writer {
       ([name, inner]) => `${property(name)}${required.has(name) ? '' : '?'}: ${this.type(inner, depth + 1)}`,
     );
     const additional = schema.additionalProperties ?? true;
-    if (members.length === 0)
-      return `{ [property: string]: ${isObject(additional) ? this.type(additional, depth + 1) : 'unknown'} }`;
+    if (members.length === 0) {
+      const patterns = Object.values((schema.patternProperties ?? {}) as Schema);
+      const schemas = isObject(additional) ? [...patterns, additional] : patterns;
+      const value = union(schemas.flatMap((inner) => this.follow(inner, depth + 1))) || 'unknown';
+      const names = listedValues(this.document.follow((schema.propertyNames ?? true) as Schema, '').schema);
+      if (names === undefined) return `{ [property: string]: ${value} }`;
+      const fields = names.map(String).map((name) => `${property(name)}${required.has(name) ? '' : '?'}: ${value}`);
+      return `{ ${fields.join('; ')} }`;
+    }
     if (additional !== false || 'patternProperties' in schema) members.push('[property: string]: unknown');
     return `{ ${members.join('; ')} }`;
   }

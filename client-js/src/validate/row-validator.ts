@@ -27,6 +27,7 @@ const CROSS_PROPERTY_KEYWORDS = [
   'propertyNames',
   'const',
   'enum',
+  'discriminator',
 ];
 
 /** The columns that an edit has written; `row` if the row was inserted or deleted. */
@@ -86,7 +87,9 @@ export class RowRules {
     const tree = showBranch(table.root, row, () => undefined);
     return conditions.flatMap(({ branch, schema }) => {
       const value = branch.prefix === '' ? tree : valueAt(tree, branch.prefix);
-      return value === undefined ? [] : this.validator.errors(schema, value, pointerOf(branch.prefix));
+      return value === undefined || value === null
+        ? []
+        : this.validator.errors(schema, value, pointerOf(branch.prefix));
     });
   }
 

@@ -7,8 +7,10 @@
 import type { Tree } from '../api.js';
 import { isObject } from '../capture/wire.js';
 import { canonical } from '../contract/canonical.js';
-import { memo } from '../memo.js';
 import { join, type Document, type Schema } from '../contract/contract-schema.js';
+import { discriminatorOf, listedValues } from '../contract/unions.js';
+import type { PatternCheck } from './pattern-engine.js';
+import { patternCheckOf } from './patterns.js';
 
 export interface SchemaError {
   message: string;
@@ -18,19 +20,30 @@ export interface SchemaError {
 /** Maximum number of errors reported for a value. */
 const MAX_ERRORS = 20;
 
+/** The page cannot check a pattern. It then accepts the whole value, and the server decides. */
+class UncheckedPattern extends Error {}
+
 export class SchemaValidator {
-  private readonly patterns = new Map<string, RegExp>();
+  private readonly patterns = new Map<string, PatternCheck>();
 
   constructor(private readonly document: Document) {}
 
   /** `pointer` is the place of the value. The pointers of its errors begin with it. */
   errors(schema: Schema, value: Tree, pointer: string): SchemaError[] {
     const found: SchemaError[] = [];
-    this.validate(schema, plain(value), pointer, found);
+    try {
+      this.validate(schema, plain(value), pointer, found);
+    } catch (error) {
+      if (!(error instanceof UncheckedPattern)) throw error;
+    }
     return found.slice(0, MAX_ERRORS);
   }
 
   holds(schema: unknown, value: unknown): boolean {
+    return this.errors(schema as Schema, value as Tree, '').length === 0;
+  }
+
+  private fits(schema: unknown, value: unknown): boolean {
     const found: SchemaError[] = [];
     this.validate(schema, plain(value), '', found);
     return found.length === 0;
@@ -47,6 +60,9 @@ export class SchemaValidator {
       // With a wrong type, other errors would be meaningless.
       if (message !== undefined && keyword === 'type') return;
     }
+    const tag = discriminatorOf(schema as Schema);
+    if (tag !== undefined && isObject(value) && !Object.hasOwn(value, tag))
+      return void found.push({ message: `${tag} is required`, pointer: join(at, tag) });
     this.combined(schema as Schema, value, at, found);
     if (typeof value === 'string') this.text(schema as Schema, value, at, found);
     else if (Array.isArray(value)) this.items(schema as Schema, value, at, found);
@@ -61,19 +77,31 @@ export class SchemaValidator {
   ): void {
     const report = (message: string): void => void found.push({ message, pointer: at });
     const fits = (schemas: unknown): number =>
-      (schemas as unknown[]).filter((schema) => this.holds(schema, value)).length;
+      (schemas as unknown[]).filter((schema) => !this.hasOtherTag(schema, value) && this.fits(schema, value)).length;
     if ($ref !== undefined)
       this.validate(this.document.at(decodeURIComponent(($ref as string).slice(1))), value, at, found);
     for (const schema of (allOf ?? []) as unknown[]) this.validate(schema, value, at, found);
     if (anyOf !== undefined && fits(anyOf) === 0) report('it fits none of the alternatives');
-    if (oneOf !== undefined && fits(oneOf) !== 1) report(`it fits ${fits(oneOf)} of the alternatives, not one`);
-    if (not !== undefined && this.holds(not, value)) report('this value is not allowed');
-    if (when !== undefined) this.validate(this.holds(when, value) ? then : otherwise, value, at, found);
+    const count = oneOf === undefined ? 1 : fits(oneOf);
+    if (count !== 1) report(`it fits ${count} of the alternatives, not one`);
+    if (not !== undefined && this.fits(not, value)) report('this value is not allowed');
+    if (when !== undefined) this.validate(this.fits(when, value) ? then : otherwise, value, at, found);
+  }
+
+  /** Rules out an alternative without looking deeper. Without this, recursive unions take exponential time. */
+  private hasOtherTag(alternative: unknown, value: unknown): boolean {
+    const { type, required = [], properties = {} } = this.document.follow(alternative as Schema, '').schema;
+    if (!isObject(value)) return type === 'object';
+    if ((required as string[]).some((name) => !Object.hasOwn(value, name))) return true;
+    return Object.entries(properties as Record<string, Schema>).some(([name, inner]) => {
+      const tags = Object.hasOwn(value, name) ? listedValues(this.document.follow(inner, '').schema) : undefined;
+      return tags !== undefined && !tags.some((tag) => same(tag, value[name]));
+    });
   }
 
   private text({ pattern }: Schema, value: string, at: string, found: SchemaError[]): void {
-    if (pattern === undefined || this.matches(pattern as string, value)) return;
-    found.push({ message: `does not match the pattern ${String(pattern)}`, pointer: at });
+    const message = pattern === undefined ? undefined : this.mismatch(pattern as string, value);
+    if (message !== undefined) found.push({ message, pointer: at });
   }
 
   private items({ prefixItems = [], items }: Schema, value: unknown[], at: string, found: SchemaError[]): void {
@@ -96,8 +124,7 @@ export class SchemaValidator {
       if (Object.hasOwn(dependentSchemas as object, name))
         this.validate((dependentSchemas as Schema)[name], value, at, found);
     }
-    const invalidName =
-      propertyNames === undefined ? undefined : names.find((name) => !this.holds(propertyNames, name));
+    const invalidName = propertyNames === undefined ? undefined : names.find((name) => !this.fits(propertyNames, name));
     if (invalidName !== undefined)
       found.push({ message: `${invalidName} is not allowed as a property name`, pointer: at });
     this.properties(schema, value, at, found);
@@ -111,7 +138,7 @@ export class SchemaValidator {
   ): void {
     for (const [name, inner] of Object.entries(value)) {
       const schemas = Object.entries(patternProperties as Schema).flatMap(([pattern, schema]) =>
-        this.matches(pattern, name) ? [schema] : [],
+        this.mismatch(pattern, name) === undefined ? [schema] : [],
       );
       if (Object.hasOwn(properties as object, name)) schemas.push((properties as Schema)[name]);
       if (schemas.length === 0 && additionalProperties === false)
@@ -122,8 +149,11 @@ export class SchemaValidator {
     }
   }
 
-  private matches(pattern: string, text: string): boolean {
-    return memo(this.patterns, pattern, () => new RegExp(pattern, 'u')).test(text);
+  private mismatch(pattern: string, text: string): string | undefined {
+    const check = this.patterns.get(pattern) ?? patternCheckOf(pattern);
+    if (check === undefined) throw new UncheckedPattern();
+    this.patterns.set(pattern, check);
+    return check(text);
   }
 }
 
@@ -165,6 +195,10 @@ const VALUE_KEYWORDS: Record<string, Rule> = {
   maxLength: sized(codePoints, true, 'characters'),
   minItems: sized(length, false, 'items'),
   maxItems: sized(length, true, 'items'),
+  uniqueItems: (value, expected: boolean) =>
+    expected && Array.isArray(value) && new Set(value.map((item) => canonical(item))).size < value.length
+      ? 'it has the same item twice'
+      : undefined,
   minProperties: sized(count, false, 'properties'),
   maxProperties: sized(count, true, 'properties'),
 };

@@ -5,6 +5,9 @@ import { expect, it } from 'vitest';
 import type { Tree } from '../../src/api.js';
 import { Document } from '../../src/contract/contract-schema.js';
 import { SchemaValidator } from '../../src/validate/validator.js';
+import { loadPatternEngine } from '../../src/validate/patterns.js';
+
+await loadPatternEngine({ pattern: '' });
 
 const RUNS = Number(process.env['FUZZ_RUNS'] ?? 60) * 20;
 

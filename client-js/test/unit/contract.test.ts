@@ -13,6 +13,9 @@ import { insertRow } from '../../src/paths/write-tree.js';
 import { RowRules } from '../../src/validate/row-validator.js';
 import { ENGINES } from '../engines.js';
 import { createSql } from '../fake/file.js';
+import { loadPatternEngine } from '../../src/validate/patterns.js';
+
+await loadPatternEngine({ pattern: '' });
 
 interface TreeCase {
   name: string;

@@ -7,6 +7,9 @@ import { errorMessage } from '../../src/zh.js';
 import { ENGINES } from '../engines.js';
 import { FakeServer } from '../fake/server.js';
 import { connectStore } from '../fake/store.js';
+import { loadPatternEngine } from '../../src/validate/patterns.js';
+
+await loadPatternEngine({ pattern: '' });
 
 it.each<[Schema, Tree, string]>([
   [{ type: ['string', 'null'] }, 1, '必须是文本或空值'],
@@ -24,6 +27,8 @@ it.each<[Schema, Tree, string]>([
   [{ minProperties: 1 }, {}, '至少需要 1 项'],
   [{ maxProperties: 1 }, { a: 1, b: 2 }, '不能超过 1 项'],
   [{ pattern: '^#.+$' }, 'red', '格式不正确，应匹配 ^#.+$'],
+  [{ pattern: '(?=a).{997}' }, 'a'.repeat(1001), '不能超过 1000 个字符'],
+  [{ uniqueItems: true }, [1, 1], '不能包含重复的项'],
   [{ required: ['a'] }, {}, '此项必填'],
   [{ dependentRequired: { a: ['b'] } }, { a: 1 }, '填写 a 后，此项必填'],
   [{ additionalProperties: false }, { a: 1 }, '不存在属性 a'],

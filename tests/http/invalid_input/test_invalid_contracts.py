@@ -33,7 +33,7 @@ def deep(levels: int) -> dict[str, Any]:
 ITEM = "/properties/t/items/properties"
 #: The contract, and the pointer of the first error.
 REJECTED: dict[str, tuple[Any, str]] = {
-    "exponential pattern": (contract(a={"type": "string", "pattern": "^(?=a)b"}), ITEM + "/a/pattern"),
+    "a lookbehind": (contract(a={"type": "string", "pattern": "(?<=a)b"}), ITEM + "/a/pattern"),
     "a back reference": (contract(a={"type": "string", "pattern": "(a)\\1"}), ITEM + "/a/pattern"),
     "a dot in a name": (contract(**{"a.b": {"type": "string"}}), ITEM + "/a.b"),
     "names that differ only in case": (contract(a={"type": "string"}, A={}), ITEM + "/A"),
@@ -42,7 +42,7 @@ REJECTED: dict[str, tuple[Any, str]] = {
     "internal table name": (table("_sharelite"), "/properties/_sharelite"),
     "table named like a view": (table("t_full"), "/properties/t_full"),
     "a number as key": (table("t", **{"x-sql": {"key": "n"}}), "/properties/t/x-sql/key"),
-    "null with another default": (contract(a={"type": ["string", "null"], "default": "x"}), ITEM + "/a"),
+    "an invalid default": (contract(a={"type": ["string", "null"], "maxLength": 0, "default": "x"}), ITEM + "/a"),
     "access rules": (table("t", **{"x-access": {"read": "all"}}), "/properties/t/x-access"),
     "unknown keyword": (contract(a={"type": "string", "maxlength": 3}), ITEM + "/a/maxlength"),
     "depth 100": (deep(100), ""),
@@ -98,10 +98,8 @@ def test_a_remote_reference_is_rejected_and_never_fetched(target: Target, listen
 
 def test_a_pattern_with_exponential_backtracking_is_harmless(target: Target) -> None:
     status, created = create(target, contract(a={"type": "string", "pattern": "^(a+)+$"}))
-    if status == 201:
-        with target.window(created["id"]) as window:
-            answer = window.push([["i", "t", ["x"], {"a": "a" * 40 + "!"}]])
-            assert (answer["type"], answer["code"]) == ("rejected", "invalid")
-    else:
-        assert any(each["pointer"].endswith("/a/pattern") for each in created["error"]["errors"]), created
+    assert status == 201
+    with target.window(created["id"]) as window:
+        answer = window.push([["i", "t", ["x"], {"a": "a" * 40 + "!"}]])
+        assert (answer["type"], answer["code"]) == ("rejected", "invalid")
     assert target.neighbour_is_undisturbed()

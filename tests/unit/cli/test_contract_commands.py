@@ -46,7 +46,7 @@ def test_contract_check_lists_the_tables() -> None:  # C27
 
 
 def test_check_exits_with_1_and_locates_the_errors_of_every_file(tmp_path: Path) -> None:  # C1, C27
-    wrong = [write(tmp_path, name, bad(name)["contract"]) for name in ("dot-in-a-name", "look-ahead")]
+    wrong = [write(tmp_path, name, bad(name)["contract"]) for name in ("dot-in-a-name", "look-behind")]
     done = run(None, "check", *wrong, CONTRACTS / "todo.schema.json")
     assert done.exit_code == 1
     for path, place in zip(wrong, ("a.b", "a/pattern"), strict=True):

@@ -50,7 +50,17 @@ def test_generated_types_compile(tmp_path: Path) -> None:  # C26
     files = [tmp_path / f"{path.stem}.ts" for path in paths]
     for path, file in zip(paths, files, strict=True):
         file.write_text(types(path))
-    command = ["node", str(COMPILER), "--strict", "--noEmit", *map(str, files)]
+    command = [
+        "node",
+        str(COMPILER),
+        "--strict",
+        "--noEmit",
+        "--lib",
+        "es5",
+        "--typeRoots",
+        str(tmp_path),
+        *map(str, files),
+    ]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120)
     assert (done.returncode, done.stdout) == (0, "")
 

@@ -11,7 +11,8 @@ from typing import Any
 import pytest
 
 from sharelite.schema.json_schema import SchemaValidator
-from sharelite.schema.patterns import PatternRejected, engine_pattern
+from sharelite.schema.pattern_matching import compile_pattern
+from sharelite.schema.patterns import PatternRejected
 from tests.conftest import LONG
 
 SCRIPT = Path(__file__).with_name("validation.mjs")
@@ -19,9 +20,11 @@ ROUNDS = 50_000 if LONG else 3_000
 ATOMS = [
     *["a", "B", "é", "😀", "5", "_", "-", " ", ".", "(a|5)", "(?:a|é)", "(B)", "(?<name>a)", "|"],
     *[r"\d", r"\D", r"\w", r"\W", r"\s", r"\S", r"\.", r"\/", r"\n", r"\0", r"\x41", r"\u00e9", r"\u{1F600}"],
-    *[r"\p{L}", r"\P{L}", r"\p{Lu}", r"\p{Nd}", r"\p{Script=Han}", r"\P{sc=Latn}", r"[\p{L}5]", r"[^\P{L}]"],
+    *[r"\p{L}", r"\P{L}", r"\p{Lu}", r"\p{Nd}", r"\p{Script=Han}", r"[\p{L}5]", r"[^\P{L}]"],
     *["[ab]", "[^ab]", "[a-f]", "[^]]", "[[]", "[&&a]", "[a~~b]", r"[\]\[]"],
     *[r"[\d_]", r"[^\d]", r"[\S]", r"[^\S]", r"[^\s\d]", r"[\D]", r"[\w-]"],
+    *[r"\b", r"\B", "^", "$", "(?=a)", r"(?!\d)", "(?=.*5$)", r"(?!(?=\w).a|B)", r"(?:(?!-).)", r"(?:\w?\D*)"],
+    *[r"\-", r"\ ", r"[\w-.]", r"[^\W-5]", "]", "}", r"\A", r"\Z", r"\p{Extended_Pictographic}", r"\P{sc=Latin}"],
 ]
 REPEATS = ["", "", "", "", "*", "+", "?", "{2}", "{1,2}", "{0}", "{2,}", "+?"]
 LETTERS = "aB5_- .]['&~é😀上A\n\r\u2028\u00a0\ufeff\u0085\u180e\0/٣ſK"
@@ -44,9 +47,9 @@ def test_patterns_match_the_same_texts() -> None:  # C271
     cases: list[tuple[dict[str, Any], Any]] = []
     while len(cases) < ROUNDS:
         inner = "".join(random.choice(ATOMS) + random.choice(REPEATS) for _ in range(random.randint(1, 4)))
-        pattern = random.choice(["{}", "^{}$", "^(?:{})$", "{}$", "^{}"]).format(inner)
+        pattern = random.choice(["{}", "^{}$", "^(?:{})$", "{}$", "^{}", "(?i){}"]).format(inner)
         try:
-            engine_pattern(pattern)
+            compile_pattern(pattern)
         except PatternRejected:
             continue
         cases += [({"pattern": pattern}, "".join(random.choices(LETTERS, k=random.randint(0, 4)))) for _ in range(5)]
@@ -63,6 +66,8 @@ def test_patterns_match_the_same_texts() -> None:  # C271
         ("minLength", range(5), ["😀😀", "e\u0301", "👨‍👩‍👧", "上海", "ab\0"]),
         ("maximum", NUMBERS, NUMBERS),
         ("exclusiveMinimum", NUMBERS, NUMBERS),
+        ("uniqueItems", [True, False], [[1, 1.0], [1, True], [{"a": 1, "b": 2}, {"b": 2, "a": 1}], [[], {}], "aa"]),
+        ("pattern", ["^(?=a)a{0,999}", "(a+)+$"], ["a" * 996, "a" * 998, "a" * 5000 + "!"]),
         ("format", ["date", "email", "uri", "uuid"], ["", "no date", "2026-02-30"]),
     ],
 )  # fmt: skip

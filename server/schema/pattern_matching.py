@@ -1,0 +1,186 @@
+"""Match texts against the patterns of a contract, without backtracking and within limits (SPEC C681, C682).
+
+Rust's `regex` does the matching. It has no lookahead, which Zod and Pydantic generate; `_LookaheadSearch` adds that.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from dataclasses import dataclass
+from functools import lru_cache
+
+import jsonschema_rs
+
+from ..errors import Rejected
+from .patterns import Assertion, Character, Group, Node, PatternRejected, Repeat, parse_pattern, size_of
+
+MAX_SIZE = 10_000
+#: For `patternProperties`, which jsonschema-rs matches without the limits of this module.
+MAX_NAME_PATTERN_SIZE = 128
+#: Limits on the size of a pattern times the length of a text. One match then takes a few seconds at worst.
+MAX_WORK = 100_000_000
+MAX_LOOKAHEAD_WORK = 1_000_000
+#: Processor time for all matches of one mutation or contract, and for those of all rows in an upgrade.
+PATTERN_SECONDS = 5
+UPGRADE_PATTERN_SECONDS = 60
+
+_WORD = "[0-9A-Za-z_]"
+
+
+@dataclass(slots=True)
+class _TimeLeft:
+    seconds: float
+
+
+_time_left: ContextVar[_TimeLeft | None] = ContextVar("time_left", default=None)
+
+
+@contextmanager
+def limit_pattern_time(seconds: float) -> Iterator[None]:
+    """Limit the processor time of all matches in the block. Raises Rejected `invalid` if they need more."""
+    left = _TimeLeft(seconds)
+    token = _time_left.set(left)
+    try:
+        yield
+    finally:
+        _time_left.reset(token)
+        if left.seconds < 0:
+            message = f"checking the patterns of the contract took more than {seconds:g} s; simplify them"
+            raise Rejected("invalid", message)
+
+
+class Pattern:
+    """A compiled pattern. `text` spells it for Rust's `regex`. `longest_text` is the length up to which it matches."""
+
+    def __init__(self, source: str) -> None:
+        self.source = source
+        self._root, ignores_case, self.has_lookahead = parse_pattern(source)
+        self._flags = "(?i)" if ignores_case else ""
+        self.size = size_of(self._root)
+        if self.size > MAX_SIZE:
+            raise PatternRejected(f"the pattern {source!r} is too large: with its counts, over {MAX_SIZE:,} characters")
+        self.longest_text = (MAX_LOOKAHEAD_WORK if self.has_lookahead else MAX_WORK) // self.size
+        self.text = self._flags + _engine_text(self._root)
+        try:
+            self._matches = _compile(self.text)
+        except ValueError:
+            raise PatternRejected(f"the pattern {source!r} is too large, or names an unknown script") from None
+
+    def check(self, text: str) -> None:
+        """Raise ValueError with the reason unless the text matches."""
+        if len(text) > self.longest_text:
+            raise ValueError(f"is too long for its pattern, which accepts at most {self.longest_text} characters")
+        left = _time_left.get() or _TimeLeft(0)
+        if left.seconds < 0:
+            raise ValueError("there is no time left to check its pattern")
+        start = time.thread_time()
+        found = _LookaheadSearch(text, self._flags).finds(self._root) if self.has_lookahead else self._matches(text)
+        left.seconds -= time.thread_time() - start
+        if not found:
+            raise ValueError(f"does not match the pattern {self.source}")
+
+
+@lru_cache(maxsize=1000)
+def compile_pattern(source: str) -> Pattern:
+    """Raises PatternRejected."""
+    return Pattern(source)
+
+
+def name_pattern(source: str) -> str:
+    """Translate a pattern of `patternProperties` for jsonschema-rs. Raises PatternRejected."""
+    pattern = compile_pattern(source)
+    if pattern.has_lookahead or pattern.size > MAX_NAME_PATTERN_SIZE:
+        raise PatternRejected(f"the pattern {source!r} is too complex for `patternProperties`; use `propertyNames`")
+    return pattern.text
+
+
+@lru_cache(maxsize=1000)
+def _compile(text: str) -> Callable[[str], bool]:
+    return jsonschema_rs.validator_for({"pattern": text}, pattern_options=jsonschema_rs.RegexOptions()).is_valid
+
+
+def _engine_text(node: Node) -> str:
+    """A lookahead becomes a plain group, so that the engine still checks its classes."""
+    if isinstance(node, Character):
+        return node.text
+    if isinstance(node, Assertion):
+        return node.text if node.text in "^$" else f"(?-u:{node.text})"
+    if isinstance(node, Repeat):
+        return f"{_engine_text(node.node)}{{{node.low},{'' if node.high is None else node.high}}}"
+    return "(?:" + "|".join("".join(map(_engine_text, sequence)) for sequence in node.alternatives) + ")"
+
+
+class _LookaheadSearch:
+    """Follows a pattern from its end to its start, for all positions in the text at once.
+
+    A set of positions is an integer: bit n is the position before character n. Each part of the pattern continues from
+    each position only once, so the number of steps is at most the size of the pattern times the length of the text.
+    """
+
+    def __init__(self, text: str, flags: str) -> None:
+        self._text = text
+        self._flags = flags
+        self._everywhere = (2 << len(text)) - 1
+        self._classes: dict[str, int] = {}
+        self._lookaheads: dict[int, int] = {}
+        self._visited: dict[tuple[int, ...], int] = {}
+
+    def finds(self, root: Group) -> bool:
+        return self._group_starts(root, self._everywhere, ()) != 0
+
+    def _starts(self, node: Node, ends: int, place: tuple[int, ...]) -> int:
+        """The positions from which the node matches up to one of `ends`. `place` identifies this copy of the node."""
+        if not ends:
+            return 0
+        if isinstance(node, Character):
+            return (ends >> 1) & self._before(self._flags + node.text)
+        if isinstance(node, Assertion):
+            return ends & self._holds(node.text)
+        if isinstance(node, Repeat):
+            return self._repeat_starts(node, ends, (*place, id(node)))
+        if not node.lookahead:
+            return self._group_starts(node, ends, place)
+        if id(node) not in self._lookaheads:
+            self._lookaheads[id(node)] = self._group_starts(node, self._everywhere, ())
+        found = self._lookaheads[id(node)]
+        return ends & (found if node.lookahead == "=" else ~found)
+
+    def _group_starts(self, group: Group, ends: int, place: tuple[int, ...]) -> int:
+        found = 0
+        for sequence in group.alternatives:
+            positions = ends
+            for node in reversed(sequence):
+                positions = self._starts(node, positions, place)
+            found |= positions
+        return found
+
+    def _repeat_starts(self, repeat: Repeat, ends: int, place: tuple[int, ...]) -> int:
+        found = ends if repeat.low == 0 else 0
+        last = repeat.copies if repeat.high is None else repeat.high
+        count = 0
+        while ends and (count < last or repeat.high is None):
+            count = min(count + 1, last)
+            copy = (*place, count)
+            visited = self._visited.get(copy, 0)
+            self._visited[copy] = visited | ends
+            ends = self._starts(repeat.node, ends & ~visited, copy)
+            if count >= repeat.low:
+                found |= ends
+        return found
+
+    def _holds(self, assertion: str) -> int:
+        if assertion in "^$":
+            return 1 if assertion == "^" else 1 << len(self._text)
+        boundaries = self._before(_WORD) ^ (self._before(_WORD) << 1)
+        return boundaries if assertion == "\\b" else ~boundaries
+
+    def _before(self, characters: str) -> int:
+        """The positions before a character of a class."""
+        if characters not in self._classes:
+            contains = _compile(characters)
+            bits = {ord(letter): "1" if contains(letter) else "0" for letter in set(self._text)}
+            self._classes[characters] = int("0" + self._text.translate(bits)[::-1], 2)
+        return self._classes[characters]
