@@ -88,12 +88,7 @@ async ([project, engine, points, sizes]) => {
       other.set(`item/k${300 + n}/${fields[2]}`, round + n / 1000 + 1),
     );
     const { version } = (await Promise.all(theirs.map((sent) => sent.confirmed))).at(-1);
-    while (
-      wire.in
-        .map((text) => JSON.parse(text).commits)
-        .flat()
-        .at(-1)?.v !== version
-    )
+    while (wire.in.flatMap((text) => JSON.parse(text).commits).at(-1)?.v !== version)
       await new Promise((resolve) => setTimeout(resolve, 5));
     const commits = wire.in.splice(0).flatMap((text) => JSON.parse(text).commits);
     const text = JSON.stringify({ type: 'commits', commits });

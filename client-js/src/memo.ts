@@ -6,6 +6,9 @@ interface Cache<K, V> {
 /** Returns the value of a key in a Map or WeakMap. If there is none, creates and stores it. */
 export function memo<K, V>(values: Cache<K, V>, key: K, make: () => V): V {
   let value = values.get(key);
-  if (value === undefined) values.set(key, (value = make()));
+  if (value === undefined) {
+    value = make();
+    values.set(key, value);
+  }
   return value;
 }

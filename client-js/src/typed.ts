@@ -12,9 +12,11 @@ import type { Tree } from './values.js';
  *       interface Register { project: Project; tag: 'panel' | 'drag' }
  *     }
  */
+// biome-ignore lint/suspicious/noEmptyInterface: applications add the members by declaration merging.
 export interface Register {}
 
 /** The registered project type. `any` turns off the checks. */
+// biome-ignore lint/suspicious/noExplicitAny: only `any` makes an untyped store compatible with every typed one.
 export type Registered = Register extends { project: infer P } ? P : any;
 /** The tags of the application's mutations. */
 export type Tag = Register extends { tag: infer T extends string } ? T : string;

@@ -44,12 +44,20 @@ export function pathSource(store: Store, path: string): ObservableValue<Tree | u
 export function querySource(store: Store, sql: string, params: Value[]): ObservableValue<QueryRows> {
   let latest: QueryRows = [];
   const watch = (notify: (rows: QueryRows) => void): Unsubscribe => {
+    const onRows = (rows: QueryRows): void => {
+      latest = rows;
+      notify(rows);
+    };
     // Calls back immediately with the rows.
-    const subscribe = (): Unsubscribe | undefined =>
-      attempt(() => store.subscribe({ sql, params }, (rows) => notify((latest = rows))));
+    const subscribe = (): Unsubscribe | undefined => attempt(() => store.subscribe({ sql, params }, onRows));
     let unsubscribe = subscribe();
-    const stop = store.on('contract', () => void (unsubscribe ??= subscribe()));
-    return () => (stop(), unsubscribe?.());
+    const stop = store.on('contract', () => {
+      unsubscribe ??= subscribe();
+    });
+    return () => {
+      stop();
+      unsubscribe?.();
+    };
   };
   return source(() => latest, watch, sameTree);
 }

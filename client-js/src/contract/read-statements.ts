@@ -28,7 +28,9 @@ const KEYS: SqlCache = new WeakMap();
 const CELLS = new WeakMap<Leaf, string>();
 
 function cachedSql(cache: SqlCache, table: Table, prefixLength: number, make: () => string): string {
-  return (memo(cache, table, () => [])[prefixLength] ??= make());
+  const statements = memo(cache, table, () => []);
+  statements[prefixLength] ??= make();
+  return statements[prefixLength];
 }
 
 function listSql(table: Table, prefixLength: number, columns: string[]): string {

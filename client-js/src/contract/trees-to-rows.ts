@@ -27,7 +27,7 @@ export function spread(branch: Branch, value: Tree, mode: Mode, into: RowWrite, 
   if (value === null) return reset(branch, into);
   if (!isObject(value))
     throw invalid(
-      `${pointer || '/'} must be an object${pointer ? '' : '; \`t.delete(path)\` in a `transact` deletes a row'}`,
+      `${pointer || '/'} must be an object${pointer ? '' : '; `t.delete(path)` in a `transact` deletes a row'}`,
       { pointer },
     );
   const values = new Map(

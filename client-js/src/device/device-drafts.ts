@@ -137,7 +137,8 @@ class WindowDrafts {
     // If this window is closed before the server has answered, the others are not told the outcome.
     const state = draft.state === 'sending' ? 'saved' : draft.state;
     const content = draft.open ? this.drafts.state(draft) : draft.lastState;
-    return { ...content, shared: shared!, state, parent: parent?.shared!.id, invalid: [...invalid], rejection };
+    const parentId = parent === undefined ? undefined : parent.shared!.id;
+    return { ...content, shared: shared!, state, parent: parentId, invalid: [...invalid], rejection };
   }
 
   private receive(message: DraftMessage | typeof ASK): void {

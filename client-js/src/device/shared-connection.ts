@@ -88,7 +88,8 @@ export class SharedConnection {
       send: (text) => this.send(session, text),
       close: () => this.close(session),
     };
-    const session: Session = (this.session = { socket, direct, role: 'connecting' });
+    const session: Session = { socket, direct, role: 'connecting' };
+    this.session = session;
     direct.onopen = () => socket.onopen?.();
     direct.onmessage = ({ data }) => this.receive(session, data as string);
     direct.onclose = (event) => socket.onclose?.(event);

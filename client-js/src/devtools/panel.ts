@@ -59,7 +59,10 @@ export function showPanel(store: Store, recorder: Recorder, network: SimulatedNe
     ),
     content,
   );
-  const badge = element('button', { onclick: () => void (panel.hidden = !panel.hidden) });
+  const togglePanel = (): void => {
+    panel.hidden = !panel.hidden;
+  };
+  const badge = element('button', { onclick: togglePanel });
 
   const render = (): void => {
     const { connection, version, pending, error } = store.status;

@@ -35,7 +35,8 @@ export class Recorder {
   private readonly internals: StoreInternals;
 
   constructor(store: Store) {
-    const { onCommits, reactive, timers } = (this.internals = internalsOf(store));
+    this.internals = internalsOf(store);
+    const { onCommits, reactive, timers } = this.internals;
     onCommits((commits) => {
       const fresh = commits.slice(-MAX_ROWS).map(({ v, by = '', tag, kind, changes }) => ({
         version: v,

@@ -149,7 +149,8 @@ class WasmDb implements Db {
   }
 
   reads(sql: string): Reads {
-    const reads: Reads = (this.seen = new Map());
+    const reads: Reads = new Map();
+    this.seen = reads;
     try {
       this.c.sqlite3_finalize(this.prepare(sql, 0));
       return reads;

@@ -221,7 +221,8 @@ function editorsIn(
   editorCache.set(peers, byReader);
   let byPath = byReader.get(field);
   if (byPath !== undefined) return byPath;
-  byReader.set(field, (byPath = new Map<string, Editor[]>()));
+  byPath = new Map<string, Editor[]>();
+  byReader.set(field, byPath);
   for (const [client, { user, state, canEdit }] of peers) {
     const path = canEdit ? field(state) : undefined;
     if (path !== undefined)

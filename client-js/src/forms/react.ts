@@ -37,5 +37,6 @@ export function useField<T = never, K extends string = string>(
 export function useFieldsAt<K extends string>(path: PathOf<Registered, K>): FieldNode | undefined {
   const store = useStore();
   const contract = useContract();
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `nodeAt` reads the store's current contract.
   return useMemo(() => nodeAt(store, path), [store, contract, path]);
 }

@@ -22,7 +22,8 @@ export async function showPastVersion(store: Store, history: History, version: n
   let baseVersion = -1;
   let cancelTimer: (() => void) | undefined;
   const showChanges = (changes: Change[]): void => {
-    pastOverlays.set(drafts, (overlayId = overlay(drafts, overlayId, changes)));
+    overlayId = overlay(drafts, overlayId, changes);
+    pastOverlays.set(drafts, overlayId);
     drafts.changed.emit();
   };
   const show = async (): Promise<void> => {

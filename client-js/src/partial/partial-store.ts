@@ -206,10 +206,11 @@ export class PartialStore {
     const done = this.queue.then(async () => {
       if (this.trackedRows.size > MAX_ROWS && this.store.status.pending === 0 && this.store.drafts.length === 0)
         this.clearRows();
-      for (let generation; generation !== this.generation; ) {
+      let generation: number;
+      do {
         generation = this.generation;
         await load();
-      }
+      } while (generation !== this.generation);
     });
     // The caller gets the error; later loads run regardless.
     this.queue = Promise.allSettled([done]);
@@ -226,7 +227,8 @@ export class PartialStore {
     if (statements.length === 0) return;
     const { generation } = this;
     const startVersion = this.store.status.version;
-    const commitsDuringFetch: ServerCommit[] = (this.commitsDuringFetch = []);
+    const commitsDuringFetch: ServerCommit[] = [];
+    this.commitsDuringFetch = commitsDuringFetch;
     try {
       const { version, rows } = await this.server.read(statements.map(({ sql, params }) => ({ sql, params })));
       if (version < startVersion && generation === this.generation)

@@ -52,7 +52,8 @@ export class Paths {
     let place = this.cache.get(path);
     if (place === undefined) {
       if (this.cache.size >= MAX_CACHED) this.cache.clear();
-      this.cache.set(path, (place = parsePath(this.contract, path)));
+      place = parsePath(this.contract, path);
+      this.cache.set(path, place);
     }
     return place;
   }

@@ -83,7 +83,8 @@ export function useStore(): Store {
 /** The draft of the nearest `DraftProvider`, with its state. */
 export function useOpenDraft(): DraftSummary & { draft: Draft | undefined } {
   const draft = useContext(DraftContext);
-  const state = useSource(() => draftSource(draft), [draft]);
+  const source = useMemo(() => draftSource(draft), [draft]);
+  const state = useSource(source);
   return useMemo(() => ({ ...state, draft }), [state, draft]);
 }
 
@@ -113,7 +114,8 @@ export function useRow<T = never, K extends string = string>(
   path: PathOf<Registered, K>,
 ): Shown<T, Registered, K, { [property: string]: Tree }> | undefined {
   const store = useStore();
-  return useSource(() => pathSource(store, path), [store, path]) as never;
+  const source = useMemo(() => pathSource(store, path), [store, path]);
+  return useSource(source) as never;
 }
 
 /** The rows of a table or nested list, in order. Unchanged rows are the same objects as before. */
@@ -127,19 +129,22 @@ export function useList<T = never, K extends string = string>(
 export function useQuery<T = Record<string, Value>>(sql: string, params: Value[] = []): readonly T[] {
   const store = useStore();
   const values = useStable(params);
-  return useSource<QueryRows>(() => querySource(store, sql, values), [store, sql, values]) as unknown as readonly T[];
+  const source = useMemo(() => querySource(store, sql, values), [store, sql, values]);
+  return useSource<QueryRows>(source) as unknown as readonly T[];
 }
 
 /** The store's status: connection, version and number of pending mutations. */
 export function useStatus(): Status {
   const store = useStore();
-  return useSource(() => statusSource(store), [store]);
+  const source = useMemo(() => statusSource(store), [store]);
+  return useSource(source);
 }
 
 /** This user's rejected edits. Retry, edit or drop them with `useStore().rejected`. */
 export function useRejected(): readonly RejectedEdit[] {
   const store = useStore();
-  return useSource(() => rejectedSource(store), [store]);
+  const source = useMemo(() => rejectedSource(store), [store]);
+  return useSource(source);
 }
 
 /** The other clients by client id, and a function to publish your own state. */
@@ -148,7 +153,8 @@ export function usePresence<T extends Tree = Tree>(): [
   set: (state: T) => void,
 ] {
   const store = useStore();
-  const peers = useSource<Presence['peers']>(() => peersSource(store), [store]);
+  const source = useMemo(() => peersSource(store), [store]);
+  const peers = useSource<Presence['peers']>(source);
   const set = useCallback((state: T) => store.presence.set(state), [store]);
   return [peers as ReadonlyMap<string, Sender & { state: T }>, set];
 }
@@ -156,7 +162,8 @@ export function usePresence<T extends Tree = Tree>(): [
 /** The current contract. Changes after an upgrade. */
 export function useContract(): Store['contract'] {
   const store = useStore();
-  return useSource(() => contractSource(store), [store]);
+  const source = useMemo(() => contractSource(store), [store]);
+  return useSource(source);
 }
 
 /** The state of a component's draft, and functions to begin and end it. */
@@ -188,9 +195,11 @@ export function useDraft<K extends string>(
     [store, name],
   );
   const [draft, setDraft] = useState(find);
-  const state = useSource(() => draftSource(draft), [draft]);
+  const source = useMemo(() => draftSource(draft), [draft]);
+  const state = useSource(source);
   const latest = useRef(draft);
   latest.current = draft;
+  // biome-ignore lint/correctness/useExhaustiveDependencies: another store or scope cancels the unnamed draft.
   useEffect(
     () => () => {
       if (name === undefined) latest.current?.cancel();
@@ -212,7 +221,10 @@ export function useDraft<K extends string>(
     setDraft(latest.current);
     return latest.current;
   }, [store, scopeKey, name, find]);
-  const release = (): void => setDraft((latest.current = undefined));
+  const release = (): void => {
+    latest.current = undefined;
+    setDraft(undefined);
+  };
   const open = draft?.open || state.state === 'rejected' ? draft : undefined;
   return {
     ...state,
@@ -236,7 +248,8 @@ export function useDraft<K extends string>(
  */
 export function useUndo(): UndoState & Pick<UndoManager, 'undo' | 'redo'> & { manager: UndoManager } {
   const manager = undoManagerOf(useStore());
-  const state = useSource(() => undoSource(manager), [manager]);
+  const source = useMemo(() => undoSource(manager), [manager]);
+  const state = useSource(source);
   return useMemo(
     () => ({ ...state, manager, undo: () => manager.undo(), redo: () => manager.redo() }),
     [state, manager],
@@ -245,13 +258,13 @@ export function useUndo(): UndoState & Pick<UndoManager, 'undo' | 'redo'> & { ma
 
 const NONE: readonly never[] = Object.freeze([]);
 
-function useSource<T>(make: () => ObservableValue<T>, deps: unknown[]): T {
-  const { follow, get } = useMemo(make, deps);
+function useSource<T>({ follow, get }: ObservableValue<T>): T {
   return useSyncExternalStore(follow, get, get);
 }
 
 /** Returns the same array as long as its values are equal. */
 function useStable(values: Value[]): Value[] {
   const text = values.map((value) => `${typeof value} ${String(value)}`).join('\0');
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `text` compares the values instead of the array.
   return useMemo(() => values, [text]);
 }

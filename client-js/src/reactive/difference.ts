@@ -16,7 +16,10 @@ export function merge(
   paths: string[],
 ): Tree | undefined {
   if (before === now) return before;
-  if (before === undefined || now === undefined) return (paths.push(path), now);
+  if (before === undefined || now === undefined) {
+    paths.push(path);
+    return now;
+  }
   // A contract upgrade may have turned a scalar value into an object or list.
   if (node?.kind === 'branch' && isObject(before)) return mergeBranch(node, before, now as Fields, path, paths);
   if (node?.kind === 'list' && Array.isArray(before)) return mergeList(node.table, before, now as Tree[], path, paths);

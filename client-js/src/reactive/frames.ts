@@ -58,7 +58,9 @@ export class FrameCallback {
     private readonly guarded: (fn: () => void) => void,
   ) {}
 
-  readonly first = (value: unknown): void => void (this.last = value);
+  readonly first = (value: unknown): void => {
+    this.last = value;
+  };
   readonly later: Notify = (value, info) => this.frames.wait(this, value, info);
 
   notify(value: unknown, info: ChangeInfo): void {

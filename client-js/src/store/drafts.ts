@@ -202,7 +202,10 @@ export class Drafts implements DraftInternals {
       rights,
       loaded: { db, rules },
     } = this.host;
-    const check: Check = ({ changes, touched }) => (rights.check(changes), rules.check(db, touched));
+    const check: Check = ({ changes, touched }) => {
+      rights.check(changes);
+      rules.check(db, touched);
+    };
     const error = asStoreError(this.core.validateDraft(id, check, parent?.core));
     if (error === undefined) return [];
     if (!(error instanceof StoreError)) throw error;

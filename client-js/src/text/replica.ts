@@ -51,7 +51,8 @@ export class Replica {
     const node = this.place?.node;
     if (node?.updates === undefined) return undefined;
     const sharedText = sqlOf(node.schema).sharedText as string;
-    return (this.kind ??= sharedText) === sharedText ? node.updates : undefined;
+    this.kind ??= sharedText;
+    return this.kind === sharedText ? node.updates : undefined;
   }
 
   get isRich(): boolean {
@@ -169,8 +170,10 @@ export class Replica {
       }
     }
     const value = this.cell === undefined ? '' : String(this.cell ?? node.default ?? '');
-    if (value !== '' && !compacted.some((id) => updates.has(id as string)))
-      updates.set(`value ${value}`, (this.first = () => firstUpdate(value, this.isRich)));
+    if (value !== '' && !compacted.some((id) => updates.has(id as string))) {
+      this.first = () => firstUpdate(value, this.isRich);
+      updates.set(`value ${value}`, this.first);
+    }
     return updates;
   }
 }

@@ -21,7 +21,9 @@ export function bindTextarea<P = Registered, K extends string = string>(
     throw invalid(`${path} is a rich text; connect an editor with openText`);
   const text = new OpenText(store as Store, path, options as TextOptions, 'plain');
   element.readOnly = text.readOnly;
-  text.subscribe(() => void (element.readOnly = text.readOnly));
+  text.subscribe(() => {
+    element.readOnly = text.readOnly;
+  });
   text.bind((doc) => connect(text, doc, element));
   return () => text.close();
 }

@@ -28,7 +28,9 @@ export function shareliteTypes({ contracts, output }: TypesOptions): Plugin {
   };
   return {
     name: 'sharelite-types',
-    configResolved: (config) => void (root = config.root),
+    configResolved: (config) => {
+      root = config.root;
+    },
     /** An invalid contract stops a build. A running development server reports it and continues. */
     buildStart: write,
     configureServer: (server) =>

@@ -81,7 +81,9 @@ class UndoHistory implements UndoManager {
     this.cleanup = [
       internals.onWritten((written) => this.onLocalWrite(written)),
       internals.onOwn((commit) => this.onCommit(commit)),
-      internals.onRestored((commit) => void (this.restored = commit)),
+      internals.onRestored((commit) => {
+        this.restored = commit;
+      }),
       store.on('rejected', (outcome) => this.onRejected(outcome)),
       store.on('contract', () => this.schedulePersist()),
       ...(channel

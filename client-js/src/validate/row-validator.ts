@@ -99,8 +99,10 @@ export class RowRules {
 }
 
 function isJson(cell: Value): boolean {
+  if (typeof cell !== 'string') return false;
   try {
-    return typeof cell === 'string' && (JSON.parse(cell), true);
+    JSON.parse(cell);
+    return true;
   } catch {
     return false;
   }

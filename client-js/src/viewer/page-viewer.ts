@@ -3,6 +3,7 @@ import type { ChangeInfo, Status, Store, Tree, Unsubscribe, Value } from '../api
 import { encodeKey } from '../capture/wire.js';
 import { readContract } from '../contract/read-contract.js';
 import { StoreError, attempt, invalid, report } from '../errors.js';
+import { memo } from '../memo.js';
 import { Paths, type Place } from '../paths/place.js';
 import type { QueryRows } from '../reactive/query-watch.js';
 import type { QueryCallback, PathCallback, RowsCallback } from '../reactive/subscriptions.js';
@@ -131,7 +132,10 @@ export class LazyViewer implements Viewer {
 
   refresh(): Promise<boolean> {
     this.mustBeOpen();
-    return (this.refreshing ??= this.switchToNewest().finally(() => (this.refreshing = undefined)));
+    this.refreshing ??= this.switchToNewest().finally(() => {
+      this.refreshing = undefined;
+    });
+    return this.refreshing;
   }
 
   async export(progress: JoinOptions['progress'] = () => undefined): Promise<Uint8Array> {
@@ -214,7 +218,11 @@ export class LazyViewer implements Viewer {
 
   private async reloadResults(): Promise<void> {
     const reloadAll = (results: Map<string, AnyResult>): Promise<unknown>[] =>
-      [...results].flatMap(([id, entry]) => (entry.watchers.size > 0 ? [entry.reload()] : (results.delete(id), [])));
+      [...results].flatMap(([id, entry]) => {
+        if (entry.watchers.size > 0) return [entry.reload()];
+        results.delete(id);
+        return [];
+      });
     for (const [path, callbacks] of this.lists)
       callbacks.emit(undefined, { origin: 'load', version: this.snapshot.version, paths: [path] });
     for (const result of await Promise.allSettled([...reloadAll(this.places), ...reloadAll(this.queries)]))
@@ -231,8 +239,12 @@ export class LazyViewer implements Viewer {
 
   /** Queries that fail at the same time share one renewal. */
   private async renewUrl(expired: string): Promise<boolean> {
-    if (this.snapshot.url === expired)
-      await (this.renewing ??= this.renew().finally(() => (this.renewing = undefined)));
+    if (this.snapshot.url === expired) {
+      this.renewing ??= this.renew().finally(() => {
+        this.renewing = undefined;
+      });
+      await this.renewing;
+    }
     return this.snapshot.url !== expired;
   }
 
@@ -298,11 +310,14 @@ export class LazyViewer implements Viewer {
   }
 
   private cached<K extends AnyResult>(all: Map<string, K>, id: string, make: () => K): K {
-    let entry = all.get(id);
-    if (entry === undefined) all.set(id, (entry = make()));
-    if (all.size > MAX_CACHED)
-      for (const [oldest, { watchers }] of all)
-        if (watchers.size === 0 && oldest !== id) return (all.delete(oldest), entry);
+    const entry = memo(all, id, make);
+    if (all.size <= MAX_CACHED) return entry;
+    for (const [oldest, { watchers }] of all) {
+      if (watchers.size === 0 && oldest !== id) {
+        all.delete(oldest);
+        break;
+      }
+    }
     return entry;
   }
 

@@ -167,8 +167,10 @@ export class SnapshotReader {
     this.beforeRequest();
     this.meter.checkBudget(span.to - span.from);
     const response = this.metered(() => this.transport(this.url, this.responses.headers(span)));
-    if (response.status === 200 && response.body.length > this.maxDownloadBytes)
-      throw (this.fatalError = rangesRequiredError(this.maxDownloadBytes));
+    if (response.status === 200 && response.body.length > this.maxDownloadBytes) {
+      this.fatalError = rangesRequiredError(this.maxDownloadBytes);
+      throw this.fatalError;
+    }
     return this.responses.accept(span, response);
   }
 

@@ -74,18 +74,23 @@ export class SnapshotFileSystem {
         wasm.poke32(outFlags, flags);
         return capi.SQLITE_OK;
       },
-      xAccess: (_: Pointer, _name: Pointer, _flags: number, out: Pointer) => (wasm.poke32(out, 0), capi.SQLITE_OK),
+      xAccess: (_: Pointer, _name: Pointer, _flags: number, out: Pointer) => {
+        wasm.poke32(out, 0);
+        return capi.SQLITE_OK;
+      },
       xDelete: () => capi.SQLITE_READONLY,
       xFullPathname: (_: Pointer, name: Pointer, room: number, out: Pointer) =>
         wasm.cstrncpy(out, name, room) < room ? capi.SQLITE_OK : capi.SQLITE_CANTOPEN,
       xGetLastError: () => 0,
       xSleep: () => 0,
-      xCurrentTime: (_: Pointer, out: Pointer) => (
-        wasm.poke(out, JULIAN_DAY_1970 + Date.now() / DAY, 'double'), capi.SQLITE_OK
-      ),
-      xCurrentTimeInt64: (_: Pointer, out: Pointer) => (
-        wasm.poke64(out, BigInt(JULIAN_DAY_1970 * DAY + Date.now())), capi.SQLITE_OK
-      ),
+      xCurrentTime: (_: Pointer, out: Pointer) => {
+        wasm.poke(out, JULIAN_DAY_1970 + Date.now() / DAY, 'double');
+        return capi.SQLITE_OK;
+      },
+      xCurrentTimeInt64: (_: Pointer, out: Pointer) => {
+        wasm.poke64(out, BigInt(JULIAN_DAY_1970 * DAY + Date.now()));
+        return capi.SQLITE_OK;
+      },
     };
   }
 
@@ -98,10 +103,16 @@ export class SnapshotFileSystem {
       xWrite: readOnly,
       xTruncate: readOnly,
       xSync: ok,
-      xFileSize: (_: Pointer, out: Pointer) => (wasm.poke64(out, BigInt(this.file?.size ?? 0)), capi.SQLITE_OK),
+      xFileSize: (_: Pointer, out: Pointer) => {
+        wasm.poke64(out, BigInt(this.file?.size ?? 0));
+        return capi.SQLITE_OK;
+      },
       xLock: ok,
       xUnlock: ok,
-      xCheckReservedLock: (_: Pointer, out: Pointer) => (wasm.poke32(out, 0), capi.SQLITE_OK),
+      xCheckReservedLock: (_: Pointer, out: Pointer) => {
+        wasm.poke32(out, 0);
+        return capi.SQLITE_OK;
+      },
       xFileControl: () => capi.SQLITE_NOTFOUND,
       xSectorSize: () => 4096,
       xDeviceCharacteristics: () => capi.SQLITE_IOCAP_IMMUTABLE,

@@ -56,7 +56,10 @@ export class ViewerQueries {
     const sign = signal && this.internals.sign();
     const extra = { budget: { ...this.budget, ...budget }, ...(sign === undefined ? {} : { token: sign.token }) };
     const aborted = new Promise<never>((_, reject) => {
-      const onAbort = (): void => (sign?.end(), reject(new StoreError('aborted', 'the request was cancelled')));
+      const onAbort = (): void => {
+        sign?.end();
+        reject(new StoreError('aborted', 'the request was cancelled'));
+      };
       if (signal?.aborted) onAbort();
       else signal?.addEventListener('abort', onAbort, { once: true });
     });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { build } from 'vite';
 
 const here = (path) => join(import.meta.dirname, path);
-const blocks = readFileSync(here('../../../docs/shared-text.md'), 'utf8').matchAll(/```js\n([^]*?)```/g);
+const blocks = readFileSync(here('../../../docs/shared-text.md'), 'utf8').matchAll(/```js\n([\s\S]*?)```/g);
 const samples = new Map([...blocks].map(([, code], number) => [here(`sample-${number}`), code]));
 const [{ output }] = await build({
   configFile: false,

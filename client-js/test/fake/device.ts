@@ -120,7 +120,9 @@ export class FakeDevice {
       ...(connect && { socket, timers }),
       kill,
       resume,
-      freeze: () => void (running = false),
+      freeze: () => {
+        running = false;
+      },
     };
   }
 

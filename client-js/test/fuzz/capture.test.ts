@@ -154,7 +154,13 @@ const BUGS: [string, Bug][] = [
     `no UPDATE OF ${name}`,
     rewriteSql((sql) => sql.replaceAll(`, ${name}`, '')),
   ]),
-  ['recursive_triggers off', (db) => (db.all('PRAGMA recursive_triggers=OFF'), db)],
+  [
+    'recursive_triggers off',
+    (db) => {
+      db.all('PRAGMA recursive_triggers=OFF');
+      return db;
+    },
+  ],
 ];
 
 describe.each(ENGINES)('the capture on $name', (engine) => {

@@ -304,7 +304,12 @@ export const editorStep: fc.Arbitrary<EditorStep> = fc.oneof(
 export const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 50, arbitrary: editorStep },
   { weight: 6, arbitrary: fc.constant<Step>(() => waitForIdle()) },
-  { weight: 1, arbitrary: fc.constant<Step>((scenario) => void (scenario.server.paused = true)) },
+  {
+    weight: 1,
+    arbitrary: fc.constant<Step>((scenario) => {
+      scenario.server.paused = true;
+    }),
+  },
   {
     weight: 2,
     arbitrary: fc.constant<Step>((scenario) => {

@@ -74,6 +74,7 @@ const { schema } = fc.letrec<{ schema: unknown; object: unknown }>((tie) => {
           oneOf: some,
           not: inner,
           if: inner,
+          // biome-ignore lint/suspicious/noThenProperty: `then` is a JSON Schema keyword.
           then: inner,
           else: inner,
         },

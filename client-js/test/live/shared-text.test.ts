@@ -25,7 +25,10 @@ class Writer extends User {
 
   edit(options: TextOptions = {}): this {
     this.text = openText(this.store, BODY, options);
-    this.text.bind((doc) => (this.docs.push(doc), () => undefined));
+    this.text.bind((doc) => {
+      this.docs.push(doc);
+      return () => undefined;
+    });
     return this;
   }
 
@@ -49,7 +52,10 @@ class Watcher extends Writer {
 const server = new ServerProcess();
 const users: User[] = [];
 beforeAll(() => server.start());
-afterAll(() => (users.forEach(({ store }) => store.close()), server.stop()));
+afterAll(() => {
+  for (const { store } of users) store.close();
+  return server.stop();
+});
 
 async function join(project: string, device?: FakeDevice, Page = Writer): Promise<Writer> {
   const user = await new Page().open(server.url, project, device);
@@ -93,8 +99,12 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
         const shown = [...writer.text.value];
         const at = random.below(shown.length + 1);
         const letter = String.fromCodePoint(random.pick([0x4e00, 0x1f400]) + step);
-        if (random.chance(0.3) && letters.delete(shown[at]!)) shown.splice(at, 1);
-        else shown.splice(at, 0, letter), letters.add(letter);
+        if (random.chance(0.3) && letters.delete(shown[at]!)) {
+          shown.splice(at, 1);
+        } else {
+          shown.splice(at, 0, letter);
+          letters.add(letter);
+        }
         writer.text.set(shown.join(''));
         if (random.chance(0.2)) await (random.chance(0.4) ? writer.disconnect() : writer.connect());
         if (step % 100 === 0)

@@ -14,11 +14,17 @@ export class User {
 
   /** With a `device`, this is one of its windows. */
   async open(url: string, project: string, device?: FakeDevice): Promise<this> {
-    const socket = (address: string): Socket =>
-      (this.socket = new WebSocket(this.connected ? address : 'ws://127.0.0.1:1')) as unknown as Socket;
+    const socket = (address: string): Socket => {
+      this.socket = new WebSocket(this.connected ? address : 'ws://127.0.0.1:1');
+      return this.socket as unknown as Socket;
+    };
+    const awake = (wake: () => void) => {
+      this.wake = wake;
+      return () => undefined;
+    };
     this.store = await openStoreOn(
       { url, project, device: device !== undefined },
-      { socket, ...device?.window(socket), awake: (fn) => ((this.wake = fn), () => undefined) },
+      { socket, ...device?.window(socket), awake },
     );
     this.onOpen();
     await this.connect();

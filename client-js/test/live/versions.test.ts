@@ -245,7 +245,8 @@ it.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
         // A required value that arrives after the dry run could prevent the upgrade.
         if (next.table.children.some(({ required }) => required)) await online.connect();
         if (number >= PLANNED.length && (await push(next, 'dry_run=true')).problem !== null) continue;
-        const { problem, lost } = await push((product = next), 'lose_data=true');
+        product = next;
+        const { problem, lost } = await push(product, 'lose_data=true');
         expect(problem).toBe(null);
         reports.push(...lost.map(({ message }) => message));
         for (const page of [first, online]) page.read('online');

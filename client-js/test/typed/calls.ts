@@ -114,6 +114,7 @@ storeLite<Project>(store).setDictionary('scene', 'title', 5);
 // Paths that are only known at run time are not checked, and neither is a store without a type.
 const path: string = `annotation/${id}`;
 store.set(path, { anything: [1, 'a'] });
+// biome-ignore lint/suspicious/noExplicitAny: `Store<any>` is the type under test.
 const untyped: Store<any> = store;
 untyped.set('any/place', untyped.get('other/place') ?? null);
 from<{ x: number }>(untyped, 'any').where((w) => w.eq('x', 1));

@@ -72,7 +72,8 @@ describe('a contract', () => {
       // The server's vectors omit the position of top-level rows; the client appends the row at the end.
       if (table.order !== undefined && table.parent === undefined && !Object.hasOwn(vector.tree as object, table.order))
         delete all[table.order];
-      (rows[name] ??= []).push(
+      rows[name] ??= [];
+      rows[name].push(
         Object.fromEntries(
           Object.entries(all).map(([column, cell]) => [column, encodeValue(cell, table.types.get(column))]),
         ),

@@ -136,9 +136,10 @@ describe('a project on the device', () => {
     'belongs to the user that the server names, if the page does not (S372)',
     async (login) => {
       const env = new DeviceScenario();
-      const open = (user: string): Promise<Window> => (
-        (env.server.welcomeOverrides = { user }), env.open({ device: true, ...login })
-      );
+      const open = (user: string): Promise<Window> => {
+        env.server.welcomeOverrides = { user };
+        return env.open({ device: true, ...login });
+      };
       const first = await open('ben');
       first.store.draft([], { name: 'panel' }).set(X, 5);
       await env.server.clock.advance(1000);

@@ -78,7 +78,7 @@ describe('fields of a contract', () => {
 
   it('have the kinds that the contract reference names (S73)', () => {
     const page = readFileSync(new URL('../../../docs/contract.md', import.meta.url), 'utf8');
-    const contract = JSON.parse(/^```json\n([^]*?)^```/m.exec(page)![1]!) as Record<string, unknown>;
+    const contract = JSON.parse(/^```json\n([\s\S]*?)^```/m.exec(page)![1]!) as Record<string, unknown>;
     const shown = [...page.matchAll(/ \| `([\w/]+)` \| `(\w+)` \|$/gm)].map(
       ([, path, kind]) => [path!, kind!] as const,
     );

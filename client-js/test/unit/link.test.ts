@@ -318,7 +318,10 @@ describe('a faulty server', () => {
     'an unknown column': (server) =>
       commit(server, ['u', 'annotation', ['a1'], { y_of_another: 66 }, { y_of_another: null }]),
     'half of a message': (server) => {
-      server.intercept = (text) => ((server.intercept = (whole) => whole), text.slice(0, text.length / 2));
+      server.intercept = (text) => {
+        server.intercept = (whole) => whole;
+        return text.slice(0, text.length / 2);
+      };
       commit(server, ['u', 'annotation', ['a1'], { x: 66 }, { x: null }]);
     },
     'a list': (server) => server.broadcast([1, 2, 3]),

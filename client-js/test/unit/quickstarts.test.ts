@@ -52,7 +52,8 @@ async function run(page: string): Promise<{ server: FakeServer; store: Store; lo
   let store!: Store;
   const openStore = async (options: OpenOptions): Promise<Store> => {
     expect(options).toMatchObject({ project: 'name:Todos', contract: 'todo' });
-    return (store = await connectStore(server));
+    store = await connectStore(server);
+    return store;
   };
   const modules: Record<string, unknown> = {
     react,
@@ -79,7 +80,10 @@ async function run(page: string): Promise<{ server: FakeServer; store: Store; lo
       ),
     };
   };
-  const load = (name: string): Module => (modules[`./${name}`] ??= compile(name, Function).exports) as Module;
+  const load = (name: string): Module => {
+    modules[`./${name}`] ??= compile(name, Function).exports;
+    return modules[`./${name}`] as Module;
+  };
   document.body.innerHTML = '<div id="root"></div><div id="app"></div>';
   await react.act(async () => {
     await compile('main', Object.getPrototypeOf(async () => undefined).constructor as FunctionConstructor).done;

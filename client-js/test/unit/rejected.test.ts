@@ -18,7 +18,10 @@ function createServer(): FakeServer {
 
 /** Make the server reject the next push. */
 const reject = (server: FakeServer, code = 'contract_changed'): void => {
-  server.rejectionOf = () => ((server.rejectionOf = () => undefined), code);
+  server.rejectionOf = () => {
+    server.rejectionOf = () => undefined;
+    return code;
+  };
 };
 
 describe('an edit that the server rejects', () => {
@@ -29,7 +32,10 @@ describe('an edit that the server rejects', () => {
     const counts: number[] = [];
     store.rejected.subscribe(() => counts.push(store.rejected.list.length));
     await store.transact(
-      (t) => (t.set(NOTE, 'an hour of work'), void t.insert('annotation', { id: 'b1', name: 'Made' })),
+      (t) => {
+        t.set(NOTE, 'an hour of work');
+        t.insert('annotation', { id: 'b1', name: 'Made' });
+      },
       { tag: 'typing' },
     ).confirmed;
     const [edit] = store.rejected.list;
@@ -114,7 +120,13 @@ describe('text for a deleted row', () => {
     server.reachable = false;
     await server.disconnectAll();
     store.set(NOTE, 'alone', { missing: 'skip' });
-    store.transact((t) => (t.set(NOTE, 'with another'), t.set('annotation/a2/note', 'fine')), { missing: 'skip' });
+    store.transact(
+      (t) => {
+        t.set(NOTE, 'with another');
+        t.set('annotation/a2/note', 'fine');
+      },
+      { missing: 'skip' },
+    );
     server.commit([['d', 'annotation', ['a1']]]);
     server.reachable = true;
     await server.clock.advance(2000);

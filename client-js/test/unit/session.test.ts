@@ -10,9 +10,11 @@ import { waitForIdle, connectStore } from '../fake/store.js';
 const engine = ENGINES[0]!;
 const ANNA = 'f'.repeat(32);
 
+type Tables = { scene: { properties: Record<string, object> }; todo?: object };
+
 /** Upgrades to a copy of the contract that `change` has modified. */
-async function upgrade(server: FakeServer, steps: string[], change: (properties: any) => void): Promise<void> {
-  const contract = structuredClone(SCENE) as unknown as { properties: object };
+async function upgrade(server: FakeServer, steps: string[], change: (properties: Tables) => void): Promise<void> {
+  const contract = structuredClone(SCENE) as unknown as { properties: Tables };
   change(contract.properties);
   server.append([], { kind: 'schema', contract: contract as never, contract_hash: 'hash-2', steps });
   await waitForIdle();

@@ -45,7 +45,11 @@ describe('a request without a response', () => {
   it('fails when the response stalls, but not while it is slow (S240)', async () => {
     const { clock } = createServer();
     let stream!: ReadableStreamDefaultController<Uint8Array>;
-    const body = new ReadableStream<Uint8Array>({ start: (controller) => void (stream = controller) });
+    const body = new ReadableStream<Uint8Array>({
+      start: (controller) => {
+        stream = controller;
+      },
+    });
     const response = await withTimeouts(async () => new Response(body), clock.timers)('http://slow/db');
     const failed = expect(response.arrayBuffer()).rejects.toThrow('slow did not answer within 60 s');
     for (let piece = 0; piece < 5; piece++) {
@@ -59,7 +63,11 @@ describe('a request without a response', () => {
   it('is repeated at the same server if it was for a token (S240)', async () => {
     const server = createServer();
     let silent = false;
-    const token = (): string | Promise<string> => (silent ? ((silent = false), never<string>()) : 'any');
+    const token = (): string | Promise<string> => {
+      if (!silent) return 'any';
+      silent = false;
+      return never<string>();
+    };
     const store = await connectStore(server, { token });
     silent = true;
     await server.disconnectAll();
@@ -75,7 +83,13 @@ describe('a lost network', () => {
   it('is detected at once if the device reports it (S241)', async () => {
     const server = createServer();
     let offline = (): void => undefined;
-    const listening = { ...server.platform, offline: (fn: () => void) => ((offline = fn), () => undefined) };
+    const listening = {
+      ...server.platform,
+      offline: (fn: () => void) => {
+        offline = fn;
+        return () => undefined;
+      },
+    };
     const store = await openStoreOn({ url: 'http://fake', project: PROJECT, engine: engine.name }, listening);
     await waitForIdle();
     offline();

@@ -9,7 +9,9 @@ import { readContractFile } from '../../src/tools/contract-files.js';
 import { shareliteTypes } from '../../src/tools/vite.js';
 
 let folder: string;
-beforeEach(() => void (folder = mkdtempSync(join(tmpdir(), 'sharelite-types-'))));
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'sharelite-types-'));
+});
 afterEach(() => rmSync(folder, { recursive: true }));
 
 const todo = (properties: object): object => ({
@@ -61,7 +63,7 @@ describe('sharelite types', () => {
       todo({ item: { $ref: 'parts/item.json' }, last: { $ref: 'https://example.com/name' } }),
     );
     expect(JSON.stringify(readContractFile(path).document)).not.toContain('example.com');
-    expect(runCli('types', path)).toMatch(/first\?: string;[^]*last\?: string;/);
+    expect(runCli('types', path)).toMatch(/first\?: string;[\s\S]*last\?: string;/);
   });
 
   it('uses `$id` as written, and ignores symlink loops (S70, C19)', () => {

@@ -45,7 +45,10 @@ async function setUp(): Promise<{ server: FakeServer; store: Store }> {
 
 /** What the field shows and what is stored after each step. */
 function typeInto(store: Store, field: Field, ...steps: Tree[]): [shown: Tree | undefined, stored: Tree | undefined][] {
-  return steps.map((step) => (field.set(step), [field.get().value, store.get(field.path)]));
+  return steps.map((step) => {
+    field.set(step);
+    return [field.get().value, store.get(field.path)];
+  });
 }
 
 afterEach(() => document.dispatchEvent(new Event('focusout')));

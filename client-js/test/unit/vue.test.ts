@@ -63,7 +63,12 @@ describe('Vue', () => {
     expect(server.pushes).toHaveLength(1);
     const draft = store.draft();
     const inner = createApp({ setup: () => provideDraft(draft), render: () => h(Writer) });
-    const Writer = { setup: () => void (useValue<number>('annotation/a1/x').value = 6), render: () => null };
+    const Writer = {
+      setup: () => {
+        useValue<number>('annotation/a1/x').value = 6;
+      },
+      render: () => null,
+    };
     inner.use(storePlugin(store)).mount(document.createElement('div'));
     expect([draft.changes, server.pushes.length]).toEqual([['annotation/a1/x'], 1]);
   });

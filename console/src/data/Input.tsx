@@ -113,7 +113,7 @@ function Suggestions({ id, table: name, column, text }: { id: string; table: str
   if (error) return <small className="soft">{error.message}</small>;
   return (
     <datalist id={id}>
-      {data?.results[0]!.rows.map(([key, label], index) => (
+      {data?.results[0]?.rows.map(([key, label], index) => (
         <option key={index} value={toText(key)} label={toText(label)} />
       ))}
     </datalist>

@@ -39,11 +39,9 @@ export function RowPanel({
   onClose,
 }: RowProps & { partial: PartialStore | undefined; at: number | undefined; onClose: () => void }) {
   const [tab, setTab] = useState<'Properties' | 'History'>('Properties');
-  const loadError = useLoadedRows(
-    partial,
-    table,
-    useMemo(() => [row.key], [row.id]),
-  );
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `row.id` is the key as text, which survives a refetch.
+  const keys = useMemo(() => [row.key], [row.id]);
+  const loadError = useLoadedRows(partial, table, keys);
   // The form keeps its draft while the store loads the row again.
   const [editor, setEditor] = useState<PartialStore>();
   if (

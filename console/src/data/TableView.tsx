@@ -27,6 +27,10 @@ interface Props {
   children: ReactNode;
 }
 
+function isLarge(table: Table, { cells }: Row): boolean {
+  return table.root.leaves.some(({ type, column }) => type === 'BLOB' && Number(cells.get(column)) > LARGE_BYTES);
+}
+
 /** One page of a table or nested list, with its toolbar. */
 export function TableView({ table, parent, view, onChange, children }: Props) {
   const { project, schema } = useProject();
@@ -36,13 +40,11 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
     rows: { data, error, isPlaceholderData },
     count,
   } = useRows(table, view);
-  const isLarge = ({ cells }: Row) =>
-    table.root.leaves.some(({ type, column }) => type === 'BLOB' && Number(cells.get(column)) > LARGE_BYTES);
-  const loadError = useLoadedRows(
-    partial,
-    table,
-    useMemo(() => (data?.rows ?? []).filter((row) => !isLarge(row)).map(({ key }) => key), [data]),
+  const keys = useMemo(
+    () => (data?.rows ?? []).filter((row) => !isLarge(table, row)).map(({ key }) => key),
+    [data, table],
   );
+  const loadError = useLoadedRows(partial, table, keys);
   const [chosenColumns, setChosenColumns] = useState<string[]>();
   const [selection, setSelection] = useState<string[]>([]);
   const [expanded, setExpanded] = useState<string[]>([]);
@@ -62,15 +64,15 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
   const rows = (data?.rows ?? []).flatMap((row) => {
     const local = storeFor(row.key);
     const isLoaded = local?.has(table.name, row.key);
-    const tree = isLoaded && !isLarge(row) ? store!.get(row.path) : undefined;
-    if (isLoaded && !isLarge(row) && !tree && isCurrent) return [];
+    const tree = isLoaded && !isLarge(table, row) ? store!.get(row.path) : undefined;
+    if (isLoaded && !isLarge(table, row) && !tree && isCurrent) return [];
     const read = (leaf: Leaf) =>
       leaf.type === 'BLOB'
         ? row.cells.get(leaf.column)
         : tree && isCurrent
           ? valueAt(tree, leaf.column)
           : cellValue(leaf, row.cells.get(leaf.column));
-    return [{ ...row, read, partial: tree || isLarge(row) ? local : undefined }];
+    return [{ ...row, read, partial: tree || isLarge(table, row) ? local : undefined }];
   });
   const deletable = table.singleton ? [] : rows.filter((row) => row.partial?.store.canWrite(row.path));
   const selected = deletable.filter(({ id }) => selection.includes(id));

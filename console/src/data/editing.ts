@@ -42,13 +42,16 @@ export function useEditableStore(schema: Schema, table: Table, at?: number): Par
 /** Loads rows into the store whenever `keys` is another array, and renders again. Returns the error, if there is one. */
 export function useLoadedRows(partial: PartialStore | undefined, table: Table, keys: Key[]): Error | undefined {
   const [result, setResult] = useState<{ error?: Error }>({});
+  // biome-ignore lint/correctness/useExhaustiveDependencies: a new generation has dropped the loaded rows.
   useEffect(() => {
     let isCurrent = true;
     partial?.loadRows(table.name, keys).then(
       () => isCurrent && setResult({}),
       (error: Error) => isCurrent && setResult({ error }),
     );
-    return () => void (isCurrent = false);
+    return () => {
+      isCurrent = false;
+    };
   }, [partial, partial?.generation, table, keys]);
   return result.error;
 }

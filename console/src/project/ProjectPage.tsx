@@ -141,24 +141,13 @@ function UndoButtons({ partial }: { partial: PartialStore }) {
   const isOnline = useStatus().connection === 'online';
   const canWrite = partial.store.canWrite();
   const { canUndo, canRedo, manager } = useUndo();
-  const report = (skipped: { path: string }[]) => {
-    if (skipped.length > 0)
-      notify(
-        t('Kept because of later changes: {paths}', {
-          paths: skipped
-            .slice(0, 5)
-            .map(({ path }) => path)
-            .join(', '),
-        }),
-      );
-  };
   const run = (step: 'undo' | 'redo') =>
     isOnline &&
     attempt(async () => {
       await partial.prepareUndo();
-      report(manager[step]().skipped);
+      reportSkipped(manager[step]().skipped);
     });
-  useEffect(() => manager.subscribe(report), [manager]);
+  useEffect(() => manager.subscribe(reportSkipped), [manager]);
   useEffect(() => {
     const onKeyDown = (event: KeyboardEvent) => {
       const isTyping = (event.target as Element).closest('input:not([type=checkbox]), textarea, dialog');
@@ -177,4 +166,10 @@ function UndoButtons({ partial }: { partial: PartialStore }) {
       </span>
     )
   );
+}
+
+function reportSkipped(skipped: { path: string }[]): void {
+  if (skipped.length === 0) return;
+  const paths = skipped.slice(0, 5).map(({ path }) => path);
+  notify(t('Kept because of later changes: {paths}', { paths: paths.join(', ') }));
 }

@@ -1,4 +1,4 @@
-const TOKEN = /--.*|\/\*[^]*?\*\/|'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|\w+|\S/g;
+const TOKEN = /--.*|\/\*[\s\S]*?\*\/|'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|\w+|\S/g;
 
 /** The statements of a script, grouped into requests. A statement that changes tables needs its own (SPEC Q17). */
 export function requestsOf(script: string): string[][] {

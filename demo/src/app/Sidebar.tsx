@@ -24,7 +24,8 @@ export const likePattern = (text: string): string => `%${text.replace(/[\\%_]/g,
 
 export function countryName(code: string): string {
   const { language } = wordsCell.get();
-  const names = (regions[language] ??= new Intl.DisplayNames([language], { type: 'region' }));
+  regions[language] ??= new Intl.DisplayNames([language], { type: 'region' });
+  const names = regions[language];
   try {
     return code ? (names.of(code) ?? code) : '';
   } catch {
@@ -33,10 +34,8 @@ export function countryName(code: string): string {
 }
 export function formatPopulation(count: number): string {
   const { language } = wordsCell.get();
-  return (numbers[language] ??= new Intl.NumberFormat(language, {
-    notation: 'compact',
-    maximumFractionDigits: 1,
-  })).format(count);
+  numbers[language] ??= new Intl.NumberFormat(language, { notation: 'compact', maximumFractionDigits: 1 });
+  return numbers[language].format(count);
 }
 
 export function Sidebar(): ReactElement {

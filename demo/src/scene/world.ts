@@ -85,7 +85,7 @@ export class World implements PointerHandler {
     this.areas.open();
     this.routes.open();
     await this.annotations.open();
-    const markers = (this.markers = new Markers(
+    const markers = new Markers(
       this.stage,
       this.people,
       (path) => this.mark(path),
@@ -96,7 +96,8 @@ export class World implements PointerHandler {
         frame: this.selectionBox,
         accent: this.theme.get().accent,
       }),
-    ));
+    );
+    this.markers = markers;
     this.annotations.occupied = () => [...this.routes.names, ...markers.tags];
     this.stage.open();
     if (this.destination) this.goTo(...this.destination);

@@ -92,6 +92,8 @@ function useLines(
   const { version } = useStatus();
   const [read, setRead] = useState<{ lines: Line[]; more: boolean }>({ lines: [], more: false });
   const [reloads, setReloads] = useState(0);
+  // `version` and `reloads` trigger a read. `read` only chooses the delay, and must not trigger another one.
+  // biome-ignore lint/correctness/useExhaustiveDependencies: the list names what makes the lines stale.
   useEffect(() => {
     let isCurrent = true;
     const timer = setTimeout(

@@ -13,14 +13,14 @@ export function Share(): ReactElement {
     const outside = (event: Event): void => {
       if (!host.current!.contains(event.target as Node)) setOpen(false);
     };
-    const escape = (event: KeyboardEvent): void => {
+    const closeOnEscape = (event: KeyboardEvent): void => {
       if (event.key === 'Escape') setOpen(false);
     };
     window.addEventListener('pointerdown', outside, true);
-    window.addEventListener('keydown', escape);
+    window.addEventListener('keydown', closeOnEscape);
     return () => {
       window.removeEventListener('pointerdown', outside, true);
-      window.removeEventListener('keydown', escape);
+      window.removeEventListener('keydown', closeOnEscape);
     };
   }, [open]);
   return (

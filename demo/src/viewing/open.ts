@@ -1,9 +1,8 @@
 /** Opens the scene read-only from its published snapshot, page by page. */
-import type { Store } from 'sharelite';
 import { openViewer } from 'sharelite/viewer';
 import { assertScene, type Opened } from '../open';
 import { clientOptions } from '../signIn';
-import { ViewStore } from './viewStore';
+import { ViewStore, type UntypedStore } from './viewStore';
 
 /** What the page shows immediately. Everything else is loaded on demand. */
 const PRELOADED_PATHS = ['scene', 'layer', 'route', 'area'];
@@ -13,6 +12,6 @@ export async function openView(project: string): Promise<Opened> {
   const viewer = await openViewer({ ...clientOptions(project), pollSeconds: POLL_SECONDS });
   assertScene(viewer);
   await Promise.all(PRELOADED_PATHS.map((path) => viewer.fetch(path)));
-  const store: Store<any> = new ViewStore(viewer);
+  const store: UntypedStore = new ViewStore(viewer);
   return { store, viewer, project: project.replace(/^name:/, ''), user: 'Guest' };
 }

@@ -11,9 +11,12 @@ import {
 } from 'sharelite';
 import type { Viewer } from 'sharelite/viewer';
 
+// biome-ignore lint/suspicious/noExplicitAny: the adapter passes on any path, as a store without a type does.
+export type UntypedStore = Store<any>;
+
 const noPresence: Presence = { set: () => undefined, peers: new Map(), subscribe: () => () => undefined };
 
-export class ViewStore implements Store<any> {
+export class ViewStore implements UntypedStore {
   readonly presence = noPresence;
   readonly drafts = [];
   readonly rejected: Store['rejected'] = {
@@ -23,9 +26,9 @@ export class ViewStore implements Store<any> {
     drop: readOnly,
     subscribe: () => () => undefined,
   };
-  readonly subscribe: Store<any>['subscribe'];
+  readonly subscribe: UntypedStore['subscribe'];
   constructor(readonly viewer: Viewer) {
-    this.subscribe = viewer.subscribe.bind(viewer) as Store<any>['subscribe'];
+    this.subscribe = viewer.subscribe.bind(viewer) as UntypedStore['subscribe'];
   }
 
   get project(): string {

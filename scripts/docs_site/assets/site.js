@@ -62,7 +62,8 @@ let index;
 async function showResults() {
   let sections;
   try {
-    sections = await (index ??= loadIndex());
+    index ??= loadIndex();
+    sections = await index;
   } catch (error) {
     index = undefined;
     return results.replaceChildren(element('p', { title: error.message }, form.dataset.failed));

@@ -32,7 +32,7 @@ const header = element(
   element('button', { className: 'primary', onclick: addNote }, texts.add),
   undo,
   redo,
-  element('a', { href: '.', target: '_blank' }, texts.secondWindow),
+  element('a', { href: '.', target: '_blank', rel: 'noopener' }, texts.secondWindow),
   status,
 );
 document.getElementById('app')!.append(header, board, pointers);

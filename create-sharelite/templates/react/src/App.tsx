@@ -19,7 +19,7 @@ export function App() {
         <button disabled={!canRedo} onClick={redo}>
           {texts.redo}
         </button>
-        <a href="." target="_blank">
+        <a href="." target="_blank" rel="noopener">
           {texts.secondWindow}
         </a>
         <span role="status" className={`status ${connection}`}>

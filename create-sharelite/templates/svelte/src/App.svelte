@@ -15,7 +15,7 @@
   <button class="primary" onclick={addNote}>{texts.add}</button>
   <button disabled={!$steps.canUndo} onclick={() => steps.manager.undo()}>{texts.undo}</button>
   <button disabled={!$steps.canRedo} onclick={() => steps.manager.redo()}>{texts.redo}</button>
-  <a href="." target="_blank">{texts.secondWindow}</a>
+  <a href="." target="_blank" rel="noopener">{texts.secondWindow}</a>
   <span role="status" class="status {$sync.connection}">{texts.connection[$sync.connection]}</span>
 </header>
 <main>

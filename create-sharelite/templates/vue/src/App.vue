@@ -16,7 +16,7 @@ const { canUndo, canRedo, undo, redo } = useUndo();
     <button class="primary" @click="addNote">{{ texts.add }}</button>
     <button :disabled="!canUndo" @click="undo">{{ texts.undo }}</button>
     <button :disabled="!canRedo" @click="redo">{{ texts.redo }}</button>
-    <a href="." target="_blank">{{ texts.secondWindow }}</a>
+    <a href="." target="_blank" rel="noopener">{{ texts.secondWindow }}</a>
     <span role="status" class="status" :class="status.connection">{{ texts.connection[status.connection] }}</span>
   </header>
   <main>
