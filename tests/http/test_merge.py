@@ -228,8 +228,15 @@ def test_the_command_line_merges_projects(server: ServerThread, plan: HttpProjec
 def step(rng: random.Random, plan: HttpProject) -> None:
     there = [row[0] for row in plan.rows(ROWS)]
     gone = [name for name in "abcdef" if name not in there]
-    what = rng.choice("uuuid")
-    if what == "i" and gone:
+    what = rng.choice("uuiddpplk")
+    layer = rng.choice("lm")
+    if what == "k":
+        plan.do(["d", "layer", [layer]])
+    elif what == "l" and there:
+        plan.do(["s", "layer", [layer], {}], ["u", "note", [rng.choice(there)], {"layer": layer}])
+    elif what == "p" and there:
+        plan.do(["s", "note.points", [rng.choice(there), rng.choice("vw")], {"x": rng.randrange(3)}])
+    elif what == "i" and gone:
         plan.do(["i", "note", [rng.choice(gone)], {"text": rng.choice("xyz"), "size": rng.randrange(3)}])
     elif what == "d" and there:
         plan.do(["d", "note", [rng.choice(there)]])
@@ -241,7 +248,7 @@ def step(rng: random.Random, plan: HttpProject) -> None:
 @pytest.mark.parametrize("seed", range(40 if os.environ.get("SHARELITE_LONG") else 12))
 def test_merging_in_both_directions_gives_equal_rows(
     server: ServerThread, plan: HttpProject, seed: int
-) -> None:  # H21, H23
+) -> None:  # H21, H23, H600, H601
     """After merging in both directions, both projects are equal, and the second merge has no conflicts."""
     rng = random.Random(seed)
     pair = [plan, fork(server, plan)]
@@ -252,7 +259,9 @@ def test_merging_in_both_directions_gives_equal_rows(
         here, there = pair
         merge(here, there, prefer=rng.choice(("ours", "theirs")))
         assert merge(there, here, prefer="theirs")["conflicting"] == 0, "the second merge must have no conflicts"
-        assert here.rows(ROWS) == there.rows(ROWS)
+        for table in ("layer", "note", "note.points"):
+            everything = f'SELECT * FROM "{table}" ORDER BY 1, 2'
+            assert here.rows(everything) == there.rows(everything)
     assert not merge(*pair)["changed"]
 
 
