@@ -1,9 +1,10 @@
 /** Shows values in the types that a page was written for (SPEC C304). */
+import { sha256 } from '@noble/hashes/sha2.js';
 import type { Store } from '../api.js';
+import { toHex } from '../capture/base64.js';
 import { internalsOf } from './internals.js';
 import { readContract } from '../contract/read-contract.js';
 import { canonical } from '../contract/canonical.js';
-import { sha256 } from '../core/sha256.js';
 import { freeze } from '../contract/rows-to-trees.js';
 import { coerce } from '../contract/trees-to-rows.js';
 
@@ -14,8 +15,7 @@ import { coerce } from '../contract/trees-to-rows.js';
  */
 export function pinContract<P>(store: Store<P>, document: Record<string, unknown>): void {
   const { loaded } = internalsOf(store as Store);
-  const words = sha256(new TextEncoder().encode(canonical(document)));
-  const hash = Array.from(words, (word) => word.toString(16).padStart(8, '0')).join('');
+  const hash = toHex(sha256(new TextEncoder().encode(canonical(document))));
   const pinned = readContract(document, hash);
   for (const { root, key } of pinned.tables.values()) {
     // Paths need every key, also those that do not fit.
