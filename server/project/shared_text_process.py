@@ -30,20 +30,22 @@ class TextCompactor:
         return compact(stored, lambda id: None)
 
     def trace(self, request: Request, stored: StoredText) -> Compaction:
-        """Sends the id of each update before applying it, so that the server knows which one ended the process."""
+        """Sends the id of each update before working on it, so that the server knows which one ended the process."""
         return compact(stored, request.send)
 
 
 def compact(stored: StoredText, on_read: OnRead) -> Compaction:
     """Merge the new updates of a text, and a value that was written to its property."""
     on_read(None)
-    structure = TextStructure(stored.is_rich)
+    structure = TextStructure(stored.is_rich, on_read)
     old = structure.add({row.id: row.data for row in stored.updates if row.compacted})
+    on_read(None)
     written = _written_value(stored, old, on_read)
     rows = {row.id: row.data for row in stored.updates if not row.compacted}
     # This id is longer than all others, so it is not in use.
     written_id = max((row.id for row in stored.updates), key=len, default="") + "+"
     new = structure.add(rows if written is None else {written_id: written, **rows})
+    on_read(None)
     if structure.invalid:
         return Compaction(stored.value, tuple(structure.invalid))
     updates = old | new

@@ -8,7 +8,7 @@ from __future__ import annotations
 import heapq
 from bisect import bisect_right
 from collections import defaultdict, deque
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Literal, NamedTuple
 
 from .yjs_update import (
@@ -56,7 +56,9 @@ class PlacedItem(NamedTuple):
 class TextStructure:
     """The items of a text, without their content. `invalid`: the ids of the updates that were rejected."""
 
-    def __init__(self, is_rich: bool) -> None:
+    def __init__(self, is_rich: bool, on_read: Callable[[str], None]) -> None:
+        """`on_read` gets the id of each update before it is parsed, which takes most of the time."""
+        self._on_read = on_read
         self.invalid: list[str] = []
         self._roots: Mapping[str, Holds] = {"default": "blocks"} if is_rich else {"text": "characters"}
         self._items: defaultdict[int, list[PlacedItem]] = defaultdict(list)
@@ -67,6 +69,7 @@ class TextStructure:
         """Return the updates that apply now, in order. The others are invalid, or wait for one that they build on."""
         candidates: deque[tuple[str, YjsUpdate, dict[int, int]]] = deque()
         for id, data in rows.items():
+            self._on_read(id)
             try:
                 update = YjsUpdate(data)
                 candidates.append((id, update, update.needs()))

@@ -207,10 +207,12 @@ def test_hostile_updates_are_deleted_and_the_others_kept(plan: HttpProject) -> N
     assert plan.rows(f'SELECT length(data) < 100 FROM "{UPDATES}"') == [[1]]
 
 
-def slow_update(count: int = 100_000) -> bytes:
-    """Many authors insert at the same place. Ordering them takes pycrdt minutes."""
-    authors = (b"\1" + encode_number(1000 + author) + b"\0\4\1\4text\1x" for author in range(count))
-    return encode_number(count) + b"".join(authors) + b"\0"
+def slow_update(count: int = 40_000) -> bytes:
+    """Two authors insert many letters at the same place. Each of the second is compared with all of the first."""
+    letters = b"\4\1\4text\1x" * count
+    after_the_first = b"\x84\1" + encode_number(count - 1) + b"\1x"
+    second = encode_number(count + 1) + b"\2\0" + after_the_first + letters
+    return b"\2" + second + encode_number(count) + b"\1\0" + letters + b"\0"
 
 
 def test_a_slow_text_does_not_hold_up_other_projects(tmp_path: Path) -> None:  # Y627
@@ -227,7 +229,7 @@ def test_a_slow_text_does_not_hold_up_other_projects(tmp_path: Path) -> None:  #
 
 @pytest.mark.long
 def test_an_update_that_blocks_the_process_is_deleted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # Y4
-    monkeypatch.setattr(text_compaction, "STEP_SECONDS", 10.0)
+    monkeypatch.setattr(text_compaction, "STEP_SECONDS", 8.0)
     with ServerThread(tmp_path) as server:
         plan = HttpProject(server, contract())
         plan.do(["i", "note", ["n"], {}], update(slow_update()), *typed("one"))
