@@ -92,14 +92,14 @@ def _names(code: CodeType) -> Iterator[str]:
             yield from _names(inner)
 
 
-def _code_among(values: Iterable[object]) -> Iterator[Any]:
+def _code_among(values: Iterable[Any]) -> Iterator[Any]:
     """The modules, classes and functions, also in tables and behind decorators."""
     for value in values:
         if isinstance(value, dict | list | tuple):
             members = value.values() if isinstance(value, dict) else value
             yield from (member for member in members if isinstance(member, type | FunctionType))
         elif isinstance(value, FunctionType | classmethod | staticmethod):
-            hypothesis = getattr(value, "hypothesis", None)
-            yield inspect.unwrap(hypothesis.inner_test if hypothesis else value)
+            function: Any = value
+            yield inspect.unwrap(function.hypothesis.inner_test if hasattr(function, "hypothesis") else function)
         elif isinstance(value, ModuleType | type):
             yield value

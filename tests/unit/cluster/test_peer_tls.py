@@ -17,7 +17,8 @@ BOB = Member("bob", 1, "127.0.0.1:2")
 
 
 def credentials(**changed: Any) -> PeerCredentials:
-    return PeerCredentials(**({"key": KEY, "cluster": "c", "me": ANN} | changed))
+    usual: dict[str, Any] = {"key": KEY, "cluster": "c", "me": ANN}
+    return PeerCredentials(**(usual | changed))
 
 
 def handshake(client: PeerSession, server: PeerSession) -> bytes:
