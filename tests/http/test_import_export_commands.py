@@ -309,12 +309,12 @@ def test_a_contract_is_inferred_and_can_be_used(server: ServerThread, sample: Pa
 
 
 def test_unsupported_files_are_reported(server: ServerThread, sample: Path, tmp_path: Path) -> None:  # J18
-    (tmp_path / "x.txt").write_text("hello")
+    (tmp_path / "x.pdf").write_text("hello")
     broken = tmp_path / "broken.db"
     broken.write_bytes(sample.read_bytes()[:5000])
     for arguments, message in (
-        (("import", str(tmp_path / "x.txt")), "not a SQLite file"),
-        (("import", str(tmp_path / "x.txt"), "--into", "p"), "unsupported file extension"),
+        (("import", str(tmp_path / "x.pdf")), "not a SQLite file"),
+        (("import", str(tmp_path / "x.pdf"), "--into", "p"), "unsupported file extension"),
         (("import", str(sample), "--into", "p"), "omit --into"),
         (("import", str(broken), "--name", "broken"), "damaged"),
         (("export", "missing"), "there is no project 'missing'"),

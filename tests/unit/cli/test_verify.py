@@ -198,7 +198,7 @@ def test_a_published_viewer_is_complete(data: Path, tmp_path: Path) -> None:  # 
     assert answer.exit_code == 0, answer.exception
     client = tmp_path / "client"
     viewer, store = ((client / name).read_text() for name in ("viewer.js", "sharelite.js"))
-    loaded = re.findall(r"\./([\w-]+\.js)", viewer) + re.findall(r"\./([\w-]+\.wasm)", store)
+    loaded = re.findall(r"\./([\w-]+\.js)", viewer) + re.findall(r"\./([\w-]+\.wasm|patterns\.js)", store)
     assert {*loaded, "viewer.js"} == {path.name for path in client.iterdir()}
 
 

@@ -288,8 +288,8 @@ def test_a_superseded_entry_is_dry_run_again(cluster: Nodes) -> None:  # K51
     seen = apply_queue.peek
     apply_queue.peek = lambda: None  # type: ignore[method-assign]
 
-    def dry_run_too_early(mutations: Any) -> Any:
-        created = dry_run(mutations)
+    def dry_run_too_early(*arguments: Any) -> Any:
+        created = yield from dry_run(*arguments)
         apply_queue.peek = seen  # type: ignore[method-assign]
         return created
 

@@ -84,6 +84,7 @@ class AnyRules:
         for statement in TABLES:
             connection.execute(statement)
         self.tables: dict[str, Any] = {}
+        self.shared_texts: dict[str, Any] = {}
         for (name,) in connection.execute("SELECT name FROM sqlite_schema WHERE type='table'").fetchall():
             columns = connection.execute("SELECT name FROM pragma_table_info(?)", (name,)).fetchall()
             self.tables[str(name)] = AnyTable(str(name), {str(column): "ANY" for (column,) in columns})

@@ -18,6 +18,7 @@ from sharelite.pipeline.schema_change import schema_change
 from sharelite.pipeline.write_pipeline import WritePipeline
 from sharelite.schema.contract import Contract
 from sharelite.schema.contract_upgrade import plan
+from sharelite.schema.renames import match_names
 from sharelite.schema.table_ddl import create_steps
 from sharelite.sync.function_transaction import Transaction
 from sharelite.sync.row_checks import RowChecks
@@ -368,8 +369,10 @@ def upgraded(pipeline: WritePipeline, change: Callable[[dict[str, Any]], object]
     document = copy.deepcopy(SCENE)
     change(document["properties"])
     contract = Contract.parse(document)
-    upgrade = plan(Contract.parse(SCENE), contract)
-    pipeline.change_schema(schema_change(contract, upgrade.steps, upgrade.to_check), "ann")
+    old = Contract.parse(SCENE)
+    names = match_names(old.tables, contract.tables)
+    upgrade = plan(old, contract, names)
+    pipeline.change_schema(schema_change(contract, upgrade.steps, upgrade.to_check, names), "ann")
     return lambda mutation: only_outcome(pipeline.run([msgspec.structs.replace(mutation, contract=former)]))
 
 
