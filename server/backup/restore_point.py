@@ -53,6 +53,8 @@ def _truncate(records: list[LogRecord], version: int) -> list[LogRecord]:
             break
         outcomes.append(recorded)
     commits = entry.commits[: version - entry.base_version]
+    values = tuple([value for value in entry.long_values if value.commit < len(commits)])
+    entry = replace(entry, long_values=values, pieces=entry.pieces[: values[-1].piece_count if values else 0])
     return encode(replace(entry, seq=records[0].seq, commits=commits, outcomes=tuple(outcomes)))
 
 

@@ -36,8 +36,8 @@ TICK_SECONDS = 0.25
 #: A text is compacted after a pause in typing, or when its oldest new update has this age.
 PAUSE_SECONDS = 1.0
 MAX_DELAY_SECONDS = 10.0
-#: Each time, the log gets the old and the new value. So both times grow with a text that is longer than this.
-SHORT_LENGTH = 10_000
+#: Each time, subscribers get the old and the new value. So both times grow with a text that is longer than this.
+SHORT_LENGTH = 100_000
 MAX_SLOWDOWN = 10
 #: A project whose text takes longer than QUICK_SECONDS uses the second process for SLOW_SECONDS.
 QUICK_SECONDS = 2.0

@@ -32,6 +32,7 @@ from ..sync import wire_format
 from ..sync.apply_changes import contract_changes
 from ..sync.dry_run import DryRun, ExecutionResult, under_older_contract
 from ..sync.log_entry import LogEntry, PreparedEntry, RecordedOutcome, encode
+from ..sync.long_values import cut_long_values
 from ..sync.open_transaction import WriteConflict
 from ..sync.project_log import ProjectLog, read_commits
 from ..sync.recent_changes import RecentChanges
@@ -143,7 +144,11 @@ class BatchExecutor:
         types = self._types if contract is self.contract else _types(contract)
         encoded = tuple([wire_format.encode_commit(commit, types) for commit in commits])
         entry = LogEntry(position.seq + 1, position.version, at, encoded, tuple(recorded))
-        return PreparedEntry(entry, tuple(encode(entry)), tuple(commits))
+        stored = entry
+        if contract.shared_texts:
+            stored = cut_long_values(entry, commits, contract, self.log.find_piece)
+            entry = msgspec.structs.replace(entry, pieces=stored.pieces)
+        return PreparedEntry(entry, tuple(encode(stored)), tuple(commits))
 
     def _run_isolated(
         self, mutations: Sequence[Mutation], contract: Contract, isolate: Isolate

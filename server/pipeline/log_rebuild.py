@@ -33,7 +33,8 @@ RECORD = "SELECT CAST(ifnull(digest,'') AS BLOB), CAST(ifnull(body,'') AS BLOB) 
 NEWEST_VERSION = "SELECT max(version) FROM entries WHERE version IS NOT NULL"
 EPOCH = "SELECT epoch FROM identity"
 DATA_POSITION = 'SELECT epoch, seq, version, log_digest FROM "_sharelite" WHERE id=1 AND project=?'
-DERIVED_TABLES = "SELECT name FROM sqlite_schema WHERE type='table' AND name NOT IN ('entries', 'identity')"
+#: Without `pieces`, because new entries must not refer to the pieces of lost ones.
+DERIVED_TABLES = "SELECT name FROM sqlite_schema WHERE type='table' AND name NOT IN ('entries', 'identity', 'pieces')"
 
 
 class _StoredRecord(NamedTuple):

@@ -6,11 +6,11 @@ unusual, they are applied one by one, by code that can tell what is wrong.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 import apsw
-from msgspec import Struct
 
 from ..errors import Damaged
 from ..model import Commit, EncodedCommit
@@ -27,13 +27,26 @@ from .project_files import ProjectFiles
 #: Limits of one transaction: records and bytes.
 MAX_RECORDS = 64
 MAX_BYTES = 4 << 20
+#: Bytes of commits that are kept for the changefeed. Small records with long values can hold many large commits.
+MAX_DELIVERED_BYTES = 64 << 20
 
 
-class Delivered(Struct):
-    """What the cluster delivered during one batch: commits, and a new contract if there was one."""
+class Delivered:
+    """What the cluster delivered during one batch: the newest commits, and a new contract if there was one."""
 
-    commits: list[EncodedCommit] = []
-    contract: Contract | None = None
+    def __init__(self, max_bytes: int = MAX_DELIVERED_BYTES) -> None:
+        self.commits: deque[EncodedCommit] = deque()
+        self.contract: Contract | None = None
+        self.omitted = 0
+        self._free_bytes = max_bytes
+
+    def add(self, commits: Sequence[EncodedCommit]) -> None:
+        """Add the commits of an entry. Earlier ones may be omitted; subscribers then read them from the log."""
+        self._free_bytes -= sum([len(commit.json) for commit in commits])
+        while commits and self.commits and self._free_bytes < 0:
+            self._free_bytes += len(self.commits.popleft().json)
+            self.omitted += 1
+        self.commits += commits
 
 
 class ReplicaApplier:
@@ -104,7 +117,7 @@ class ReplicaApplier:
         for (position, rows), decoded in zip(applied, decoded_records, strict=False):
             inbox.record_digests(position.seq, position.digest, rows)
             inbox.pop()
-            delivered.commits += with_digest(decoded.entry.commits, position.digest)
+            delivered.add(with_digest(decoded.entry.commits, position.digest))
         self._clear_id_cache()
         self._is_suspect = False
         return bool(applied)
@@ -127,7 +140,7 @@ class ReplicaApplier:
         if entry is not None and entry.kind in ("publish", "published"):
             for listener in self.on_snapshot_entry:
                 listener(entry)
-        delivered.commits += () if entry is None else with_digest(entry.commits, files.log.position.digest)
+        delivered.add(() if entry is None else with_digest(entry.commits, files.log.position.digest))
         for commit in commits:
             if commit.contract is not None and self._parse is not None:
                 delivered.contract = self._parse(commit.contract)
@@ -187,6 +200,8 @@ def _decode_leading(records: Sequence[DeliveredRecord]) -> list[DecodedRecord]:
             break
         with errors_as_mismatch(f"entry {record.seq} cannot be read"):
             entry = decode(record.body)
+            if entry.long_values:  # their pieces may be in records that are not logged yet
+                break
             commits = tuple([wire_format.decode_commit(commit.json) for commit in entry.commits])
         if any(commit.contract is not None for commit in commits):
             break

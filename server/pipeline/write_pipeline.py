@@ -42,6 +42,8 @@ class BatchResult(Struct, frozen=True):
     answers: tuple[Outcome | NotProcessed, ...] = ()
     commits: tuple[EncodedCommit, ...] = ()
     contract: Contract | None = None
+    #: The number of new commits before `commits` that are only in the log.
+    omitted: int = 0
 
 
 class Superseded(NotProcessed):
@@ -141,7 +143,7 @@ class WritePipeline:
                         self._files.apply(prepared)  # the same code as on followers and in recovery
                         for index, outcome in zip(pending, outcomes, strict=True):
                             answers[index] = outcome
-                        delivered.commits += with_digest(prepared.entry.commits, self._log.position.digest)
+                        delivered.add(with_digest(prepared.entry.commits, self._log.position.digest))
                     break
                 self._ids.clear_cache()
                 if result != "superseded":  # known answers are void too: this log may be out of date
@@ -153,7 +155,7 @@ class WritePipeline:
             if not delivered.commits:
                 raise full from None
             answers = [full] * len(batch)
-        return BatchResult(tuple(answers), tuple(delivered.commits), delivered.contract)  # type: ignore[arg-type]
+        return BatchResult(tuple(answers), tuple(delivered.commits), delivered.contract, delivered.omitted)  # type: ignore[arg-type]
 
     def catch_up(self) -> BatchResult:
         """Apply the entries that the cluster has delivered. Raises Unavailable if none could be applied."""

@@ -78,8 +78,16 @@ class Changefeed:
         """Whether there are any subscribers."""
         return bool(self._subscriptions)
 
-    def announce(self, commits: Sequence[EncodedCommit]) -> None:
-        """Add the commits that follow `version`, which must be durable and applied, and wake all subscribers."""
+    def announce(self, commits: Sequence[EncodedCommit], omitted: int = 0) -> None:
+        """Add the commits that follow `version`, which must be durable and applied, and wake all subscribers.
+
+        `omitted`: the number of commits before them that are only in the log.
+        """
+        if omitted:
+            self._tail.clear()
+            self._bytes = 0
+            self.version += omitted
+            self._oldest = self.version + 1
         for commit in commits:
             assert commit.version == self.version + 1, f"version {commit.version} announced after {self.version}"
             self.version = commit.version

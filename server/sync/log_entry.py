@@ -3,6 +3,7 @@
 Formats, as msgpack arrays:
 
     [format, "commits", seq, base version, at, commits, outcomes]
+    [format, "commits", seq, base version, at, commits, outcomes, long values, pieces]
     [format, "base", ...]     the same fields; the first entry of an imported project, names its database by hash
     [format, "publish", seq, base version, at]     asks every node for a snapshot of this seq
     [format, "published", seq, base version, at, [seq, version, hash, build]]     the hash of that snapshot
@@ -10,14 +11,14 @@ Formats, as msgpack arrays:
 
 A later `named_version` entry with the same id renames the version, or removes its name if `name` is empty.
 
-A commit in an entry is the same JSON text that subscribers receive. An entry larger than `PART_BYTES` is split into
-several records and takes effect with the last one.
+A commit in an entry is the same JSON text that subscribers receive, without its long values (`long_values.py`). An
+entry larger than `PART_BYTES` is split into several records and takes effect with the last one.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 import msgpack
 import msgspec
@@ -59,10 +60,27 @@ class Published(Struct, frozen=True, gc=False):
     build: bytes = b""
 
 
+class LongValue(NamedTuple):
+    """A value that belongs at `offset` in the stored JSON of the entry's commit with the index `commit`.
+
+    Replacing references by their pieces `depth` times turns `root` into the value. It needs at most the first
+    `piece_count` pieces of its own entry.
+    """
+
+    commit: int
+    offset: int
+    is_blob: bool
+    root: bytes
+    depth: int
+    piece_count: int
+
+
 class LogEntry(Struct, frozen=True):
     """A batch of commits and outcomes, or a control entry. `base_version` is the version before its first commit.
 
-    `snapshot` is set only in `published` entries, `named_version` only in `named_version` entries.
+    `snapshot` is set only in `published` entries, `named_version` only in `named_version` entries. `long_values` are
+    missing from `commits`, which are not valid JSON until `LongValueReader` has put them back. `pieces` are those that
+    this entry adds to the log.
     """
 
     seq: int
@@ -73,6 +91,8 @@ class LogEntry(Struct, frozen=True):
     kind: Literal["commits", "base", "publish", "published", "named_version"] = "commits"
     snapshot: Published | None = None
     named_version: NamedVersion | None = None
+    long_values: tuple[LongValue, ...] = ()
+    pieces: tuple[bytes, ...] = ()
 
     @property
     def version(self) -> int:
@@ -112,6 +132,8 @@ def encode(entry: LogEntry) -> list[LogRecord]:
             for recorded in entry.outcomes
         ]
         members = [[commit.json for commit in entry.commits], outcomes]
+        if entry.long_values:
+            members += [entry.long_values, entry.pieces]
     body: bytes = msgpack.packb([FORMAT, entry.kind, entry.seq, entry.base_version, entry.at, *members])
     if len(body) <= PART_BYTES:
         return [LogRecord(entry.seq, entry.kind, entry.version, body)]
@@ -139,7 +161,9 @@ def decode(body: bytes) -> LogEntry:
     for client, counter, user, body_hash, result, version, rejection in members[1]:
         outcome = Outcome(OUTCOME_KINDS[result], version, None if rejection is None else _decode_rejection(rejection))
         outcomes.append(RecordedOutcome(MutationId(client.hex(), counter), user, body_hash, outcome))
-    return LogEntry(seq, base, at, commits, tuple(outcomes), kind)
+    values, pieces = members[2:] or ((), ())
+    long_values = tuple(map(LongValue._make, values))
+    return LogEntry(seq, base, at, commits, tuple(outcomes), kind, long_values=long_values, pieces=tuple(pieces))
 
 
 def join(parts: Sequence[bytes]) -> bytes:

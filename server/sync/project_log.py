@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, nullcontext
+from functools import partial
 from typing import Any, NamedTuple, cast
 
 import apsw
@@ -18,6 +19,7 @@ from ..errors import Damaged
 from ..model import Base, EncodedCommit, MutationId, NamedVersion, Outcome, Rejection
 from . import digests, named_versions
 from .log_entry import OUTCOME_KINDS, LogEntry, LogRecord, Published, decode, entry_time, join, part_count
+from .long_values import LongValueReader, piece_hash, reference
 from .sqlite_transaction import transaction
 from .wire_format import decode_commit
 
@@ -35,6 +37,7 @@ CREATE INDEX IF NOT EXISTS outcomes_at ON outcomes(at);
 CREATE TABLE IF NOT EXISTS contracts(hash TEXT PRIMARY KEY, version INTEGER NOT NULL, document TEXT NOT NULL) STRICT;
 CREATE TABLE IF NOT EXISTS clients(
   client TEXT PRIMARY KEY, user TEXT NOT NULL, counter INTEGER NOT NULL, at INTEGER NOT NULL) WITHOUT ROWID, STRICT;
+CREATE TABLE IF NOT EXISTS pieces(hash BLOB PRIMARY KEY, reference INTEGER NOT NULL) WITHOUT ROWID, STRICT;
 """
 ADD_ENTRY = "INSERT INTO entries(seq, kind, version, digest, body) VALUES(?,?,?,?,?)"
 ADD_OUTCOME = "INSERT INTO outcomes(client, counter, body_hash, kind, version, rejection, at) VALUES(?,?,?,?,?,?,?)"
@@ -43,6 +46,7 @@ SET_CLIENT = (
     "ON CONFLICT(client) DO UPDATE SET counter=excluded.counter, at=excluded.at"
 )
 ADD_CONTRACT = "INSERT OR IGNORE INTO contracts(hash, version, document) VALUES(?,?,?)"
+ADD_PIECE = "INSERT OR IGNORE INTO pieces(hash, reference) VALUES(?,?)"
 #: Deletes outcomes older than 30 days, but keeps the last 1,000 of each client (SPEC M24).
 DELETE_OLD_OUTCOMES = """
 DELETE FROM outcomes WHERE at<?1 AND counter<=
@@ -55,6 +59,7 @@ LAST_VERSION = "SELECT version FROM entries WHERE version IS NOT NULL ORDER BY s
 LAST_COMPLETE_ENTRY = "SELECT seq, version, digest FROM entries WHERE version IS NOT NULL ORDER BY seq DESC LIMIT 1"
 FIND_CONTRACT = "SELECT document FROM contracts WHERE hash=?"
 FIND_OUTCOME = "SELECT body_hash, kind, version, rejection FROM outcomes WHERE client=? AND counter=?"
+FIND_PIECE = "SELECT reference FROM pieces WHERE hash=?"
 FIND_CLIENT = "SELECT user, counter FROM clients WHERE client=?"
 ENTRIES_AFTER = "SELECT seq, kind, version, digest, body FROM entries WHERE seq>? ORDER BY seq"
 VERSION_AT = "SELECT version FROM entries WHERE seq<=? AND version IS NOT NULL ORDER BY seq DESC LIMIT 1"
@@ -75,6 +80,9 @@ SELECT seq, kind, body FROM entries WHERE kind!='lost' AND version=
   (SELECT version FROM entries WHERE version IS NOT NULL AND kind!='lost' ORDER BY version DESC LIMIT 1)
 ORDER BY seq LIMIT 1
 """
+RECORD_AT = """
+SELECT kind, digest, (SELECT digest FROM entries AS p WHERE p.seq=entries.seq-1), body FROM entries WHERE seq=?
+"""
 BODY_AT = "SELECT body FROM entries WHERE seq=?"
 PARTS = "SELECT body FROM entries WHERE seq>? AND seq<=? ORDER BY seq"
 CHAIN_RANGE = "SELECT seq, digest, body FROM entries WHERE seq>=? AND seq<=? ORDER BY seq"
@@ -86,10 +94,11 @@ _decode_rejection = msgspec.json.Decoder(Rejection).decode
 
 
 class EntryLost(Damaged):
-    """A rebuilt log has a placeholder for this entry. The commits after `version` can be read again."""
+    """A rebuilt log has a placeholder for this entry. The commits up to `version` need it; later ones may not."""
 
     def __init__(self, path: str, seq: int, version: int) -> None:
         super().__init__(path, f"entry {seq} was lost to disk damage; the history continues after version {version}")
+        self.seq = seq
         self.version = version
 
 
@@ -138,10 +147,12 @@ class ProjectLog:
     def receive(self, record: LogRecord) -> LogEntry | None:
         """Append the next record received from another node.
 
-        Returns the entry that it completes, or None if more parts follow. Raises the errors of `append`, and ValueError
-        if this release cannot read the entry.
+        Returns the entry that it completes, or None if more parts follow. Raises the errors of `append`, Damaged, and
+        ValueError if this release cannot read the entry.
         """
-        entry = None if record.version is None else decode(self._join_parts(record))
+        entry = None
+        if record.version is not None:
+            entry = _EntryDecoder(self._connection).decode(self._join_parts(record))
         self.append((record,), entry)
         return entry
 
@@ -211,7 +222,7 @@ class ProjectLog:
             self.position = LogPosition(self.position.seq + 1, version, log_digest)
 
     def _index_entry(self, entry: LogEntry) -> None:
-        """Store the outcomes of an entry, its contract and its named version."""
+        """Store the outcomes of an entry, its contract, its named version and the hashes of its pieces."""
         at = entry.at
         outcomes = []
         clients = {}
@@ -227,7 +238,10 @@ class ProjectLog:
             self._connection.executemany(SET_CLIENT, clients.values())
         if entry.named_version is not None:
             named_versions.store_named_version(self._connection, entry.named_version)
-        for commit in entry.commits:
+        if entry.pieces:
+            hashes = [(piece_hash(piece), reference(entry.seq, number)) for number, piece in enumerate(entry.pieces)]
+            self._connection.executemany(ADD_PIECE, hashes)
+        for commit in () if entry.long_values else entry.commits:  # a contract has an entry of its own, without any
             if CONTRACT_MARK in commit.json and (decoded := decode_commit(commit.json)).contract_hash is not None:
                 contract = (decoded.contract_hash, decoded.version, json.dumps(decoded.contract))
                 self._connection.execute(ADD_CONTRACT, contract)
@@ -236,6 +250,11 @@ class ProjectLog:
         """Return a contract that this project has used, by its hash."""
         row: Any = self._connection.execute(FIND_CONTRACT, (digest,)).fetchone()
         return None if row is None else json.loads(row[0])
+
+    def find_piece(self, digest: bytes) -> int | None:
+        """Return the reference of a piece of a long value, by its hash. None if the log does not have it."""
+        row: tuple[int] | None = self._connection.execute(FIND_PIECE, (digest,)).fetchone()
+        return None if row is None else row[0]
 
     def named_versions(self) -> list[NamedVersion]:
         """Return all named versions, ordered by version."""
@@ -271,6 +290,22 @@ class ProjectLog:
         self._connection.close()
 
 
+class _EntryDecoder:
+    """Decodes entries of one log with their long values, whose pieces may be in earlier entries."""
+
+    def __init__(self, reader: apsw.Connection) -> None:
+        self._reader = reader
+        self._long_values = LongValueReader(partial(_read_pieces, reader))
+
+    def decode(self, body: bytes) -> LogEntry:
+        """Raises Damaged or EntryLost if an earlier entry that it needs cannot be read."""
+        entry = decode(body)
+        try:
+            return self._long_values.complete(entry)
+        except EntryLost as lost:
+            raise EntryLost(self._reader.filename, lost.seq, entry.version) from None
+
+
 def last_position(reader: apsw.Connection) -> LogPosition:
     """Return the last position of a log."""
     last: Any = reader.execute(LAST_ENTRY).fetchone()
@@ -292,6 +327,7 @@ def entries_after(reader: apsw.Connection, after: int, path: str) -> Iterator[tu
     reached = before[0] if before else 0
     row: Any = reader.execute(DIGEST_AT, (after,)).fetchone()
     previous = digests.START if row is None else row[0]
+    decoder = _EntryDecoder(reader)
     for found in reader.execute(ENTRIES_AFTER, (after,)):
         seq, kind, version, log_digest, body = cast(tuple[int, str, int | None, bytes, bytes], found)
         if kind == "lost":
@@ -303,7 +339,7 @@ def entries_after(reader: apsw.Connection, after: int, path: str) -> Iterator[tu
             yield LogPosition(seq, reached, log_digest), None
         else:
             reached = version
-            yield LogPosition(seq, version, log_digest), decode(_body(reader, seq, kind, body))
+            yield LogPosition(seq, version, log_digest), decoder.decode(_body(reader, seq, kind, body))
 
 
 def read_commits(reader: apsw.Connection, after: int, limit: int, max_bytes: int) -> list[EncodedCommit]:
@@ -314,6 +350,7 @@ def read_commits(reader: apsw.Connection, after: int, limit: int, max_bytes: int
     found: list[EncodedCommit] = []
     size = 0
     reached = after
+    decoder = _EntryDecoder(reader)
     while row := reader.execute(NEXT_VERSION, (reached,)).fetchone():
         entry: Any = row
         seq, reached, kind, log_digest, before, body = entry
@@ -323,7 +360,7 @@ def read_commits(reader: apsw.Connection, after: int, limit: int, max_bytes: int
             raise Damaged(reader.filename, f"entry {seq} does not match its digest")
         if kind == "part":
             _check_parts(reader, seq - part_count(body), seq - 1)
-        for commit in with_digest(decode(_body(reader, seq, kind, body)).commits, log_digest):
+        for commit in with_digest(decoder.decode(_body(reader, seq, kind, body)).commits, log_digest):
             if commit.version <= after:
                 continue
             if found and (len(found) >= limit or size + len(commit.json) > max_bytes):
@@ -399,13 +436,14 @@ def last_commit_time(reader: apsw.Connection) -> int:
 def read_entries(reader: apsw.Connection) -> Iterator[tuple[list[LogRecord], LogEntry]]:
     """Yield all readable entries with their records. Records of incomplete entries come with the next complete one."""
     pending: list[LogRecord] = []
+    decoder = _EntryDecoder(reader)
     for seq, kind, version, _, body in reader.execute(ENTRIES_AFTER, (0,)):
         if kind == "lost":
             continue
         pending.append(LogRecord(seq, kind, version, body))
         if version is not None:
             parts = pending[-part_count(body) :] if kind == "part" else []
-            yield pending, decode(join([each.body for each in parts]) if parts else body)
+            yield pending, decoder.decode(join([each.body for each in parts]) if parts else body)
             pending = []
 
 
@@ -413,6 +451,22 @@ def published_snapshots(reader: apsw.Connection) -> list[Published]:
     """Return all snapshots ever published, oldest first. Some may have been deleted since."""
     entries = [decode(body) for (body,) in reader.execute(PUBLISHED)]
     return [entry.snapshot for entry in entries if entry.snapshot is not None]
+
+
+def _read_pieces(reader: apsw.Connection, seq: int) -> Sequence[bytes]:
+    """Return the pieces of the entry whose first record is `seq`. Raises Damaged and EntryLost."""
+    row: Any = reader.execute(RECORD_AT, (seq,)).fetchone()
+    if row is None:
+        raise Damaged(reader.filename, f"entry {seq} is missing")
+    kind, log_digest, before, body = row
+    if kind == "lost":
+        raise EntryLost(reader.filename, seq, 0)
+    if digests.chain(before or digests.START, body) != log_digest:
+        raise Damaged(reader.filename, f"entry {seq} does not match its digest")
+    last = seq + part_count(body) - 1 if kind == "part" else seq
+    if last > seq:
+        _check_parts(reader, seq, last)
+    return decode(_body(reader, last, kind, body)).pieces
 
 
 def _check_parts(reader: apsw.Connection, before: int, last: int) -> None:

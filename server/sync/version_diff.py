@@ -31,7 +31,7 @@ TIMEOUT_SECONDS = 30.0
 class RowDiff:
     """One row between two versions. Cells missing from `old` and `new` are NULL or did not change."""
 
-    __slots__ = ("column_versions", "new", "version", "old", "is_complete")
+    __slots__ = ("column_versions", "new", "version", "old", "is_complete", "inserted_bytes")
 
     def __init__(self, existed: bool) -> None:
         self.old: Row | None = {} if existed else None
@@ -39,11 +39,13 @@ class RowDiff:
         #: Whether `old` is complete.
         self.is_complete = not existed
         self.version = 0
+        #: The size of the inserted values, which a deletion frees. Compacting a shared text replaces large rows.
+        self.inserted_bytes = 0
         #: The last version that wrote each property.
         self.column_versions: dict[str, int] = {}
 
     def add(self, change: Change, version: int) -> int:
-        """Add a change. Returns the approximate number of bytes that this adds to memory."""
+        """Add a change. Returns the approximate number of bytes that this adds to memory, or frees."""
         new = change.new or {}
         old = change.old or {}
         first: Row = {}
@@ -51,15 +53,19 @@ class RowDiff:
             first = {column: old[column] for column in old.keys() - self.old.keys()}
             self.old |= first
             self.is_complete = change.op == "d"
+        size = 2 * _size(first)
         if change.op == "u":
             assert self.new is not None, "the row exists according to the log"
             self.new.update(new)
         else:
             self.new = dict(new) if change.op == "i" else None
             self.column_versions.clear()
+            added = _size(new)
+            size += added - self.inserted_bytes
+            self.inserted_bytes = added - OVERHEAD * len(new)
         self.version = version
         self.column_versions |= dict.fromkeys(new, version)
-        return 2 * _size(first) + (_size(new) if change.op == "i" else 0)
+        return size
 
     def change(self, table: str, key: Key) -> Change | None:
         """Return the net change, or None if there is none."""

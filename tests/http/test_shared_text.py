@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import random
 import secrets
 import time
 from collections.abc import Iterator
@@ -17,8 +18,11 @@ from pycrdt import Doc, Text
 from sharelite.app import create_app
 from sharelite.auth import Identity
 from sharelite.catalog import text_compaction
+from sharelite.config import BackupPolicy
 from sharelite.project.yjs_update import encode_number
+from sharelite.storage.folder_store import open_backup
 from sharelite.sync.text_limits import MAX_BYTES
+from tests.support.backup_stores import wait_for_backup
 from tests.support.http_project import HttpProject, error
 from tests.support.import_export import export_bytes
 from tests.support.in_process_cluster import in_process_cluster
@@ -267,6 +271,50 @@ def test_copies_have_the_latest_typing_and_not_what_was_deleted(
     assert plan.get("export", format="json", version=version)["note"][0]["body"].endswith("four")
     plan.do(["u", "note", ["n"], {"body": "one"}])
     assert b"hunter2" not in export_bytes(plan.http, plan.id, "db")
+
+
+def long_text(seed: int) -> str:
+    return random.Random(seed).randbytes(50_000).hex(" ", 4)[:99_000]
+
+
+def test_an_edit_of_a_long_text_adds_little_to_the_backup_and_keeps_the_history(tmp_path: Path) -> None:  # Y740, Y741
+    backup = str(tmp_path / "backup")
+    first = long_text(1)
+    second = first[:500] + first[501:]
+    with ServerThread(tmp_path / "data", backup=backup, backup_policy=BackupPolicy(quiet_seconds=0.05)) as server:
+        plan = HttpProject(server, contract())
+        plan.do(["i", "note", ["n"], {}], *typed(first))
+        versions = []
+        sizes = []
+        for value in (first, second):
+            if value != first:
+                plan.do(["u", "note", ["n"], {"body": value}])
+            versions.append(plan.http.post(f"{plan.at}/versions", json={"name": str(len(value))}).json()["version"])
+            sizes.append(sum(each.size for each in wait_for_backup(open_backup(backup), plan.id, versions[-1]).log))
+        assert sizes[1] - sizes[0] < 8_000
+        written = plan.get("commits", after=versions[0])["commits"][0]
+        assert written["changes"] == [["u", "note", ["n"], {"body": second}, {"body": first}]]
+        assert plan.get("export", format="json", version=versions[0])["note"][0]["body"] == first
+        restored = server.http.post("/v1/backup/restore", json={"project": plan.id, "name": "restored"})
+        copy = HttpProject.existing(server, restored.raise_for_status().json()["id"])
+        assert copy.rows("SELECT body FROM note") == [[second]]
+        copy.rollback(versions[0])
+        assert copy.rows("SELECT body FROM note") == [[first]]
+
+
+def test_a_node_catches_up_with_the_edits_of_a_long_text(tmp_path: Path) -> None:  # Y741
+    with in_process_cluster(tmp_path) as cluster:
+        project = cluster.project(contract=contract())
+        leader = HttpProject.existing(cluster["a"], project)
+        start = leader.do(["i", "note", ["n"], {"body": long_text(1)}])
+        cluster["c"].stop()
+        for ending in "xyz":
+            leader.do(["u", "note", ["n"], {"body": long_text(1) + ending}])
+        cluster.start("c")
+        for node in "bc":
+            follower = HttpProject.existing(cluster[node], project)
+            wait_for(follower, long_text(1) + "z")
+            assert follower.get("commits", after=start)["commits"] == leader.get("commits", after=start)["commits"]
 
 
 def test_a_long_text_waits_for_a_longer_pause() -> None:  # Y628

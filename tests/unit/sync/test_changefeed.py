@@ -6,6 +6,7 @@ import pytest
 
 from sharelite.errors import CursorGone
 from sharelite.model import EncodedCommit
+from sharelite.pipeline.replica_applier import Delivered
 from sharelite.sync.changefeed import FRAME_BYTES, BehindTail, Changefeed, build_frame
 
 
@@ -78,6 +79,20 @@ def test_a_commit_larger_than_the_tail_leaves_it_empty_and_is_read_from_the_log(
     with pytest.raises(BehindTail):
         feed.frame(0)
     assert feed.frame(1) is None
+
+
+def test_commits_that_a_node_did_not_keep_while_catching_up_are_read_from_the_log() -> None:  # F4
+    feed = feed_with(1, 2)
+    delivered = Delivered(max_bytes=2500)
+    for version in range(3, 8):
+        delivered.add([commit(version, 1000)])
+    delivered.add([])
+    feed.announce(delivered.commits, delivered.omitted)
+    for cursor in range(5):
+        with pytest.raises(BehindTail):
+            feed.frame(cursor)
+    frame = feed.frame(5)
+    assert frame is not None and versions(frame.texts[0]) == [6, 7]
 
 
 def test_a_frame_holds_no_more_than_its_limit() -> None:  # F5
