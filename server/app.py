@@ -15,6 +15,7 @@ import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager, closing
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -46,6 +47,7 @@ from .config import LOOPBACK_HOSTS, BackupPolicy, Limits, Settings, SnapshotPoli
 from .errors import ShareliteError, Unavailable
 from .metrics import Metrics
 from .model import Commit, Result, Statement
+from .project.isolated_validation import validate_in_query_processes
 from .project.queries import QueryProcesses
 from .project.worker_pool import Workers
 from .schema.contract import Contract
@@ -246,7 +248,8 @@ class Sharelite(Starlette):
         async with AsyncExitStack() as stack:
             stack.enter_context(DirectoryLock(data))
             queries = await stack.enter_async_context(QueryProcesses(self.settings.limits.sql_processes))
-            writes = stack.enter_context(ThreadPoolExecutor(WRITE_THREADS, "write"))
+            set_up_thread = partial(validate_in_query_processes, queries, asyncio.get_running_loop())
+            writes = stack.enter_context(ThreadPoolExecutor(WRITE_THREADS, "write", set_up_thread))
             reads = stack.enter_context(ThreadPoolExecutor(READ_THREADS, "read"))
             workers = Workers.create(
                 writes, reads, queries, in_cluster=cluster is not None, limits=self.settings.limits

@@ -11,8 +11,8 @@ from ..errors import MAX_ERRORS, Rejected
 from ..model import NameChanges, ValidationError
 from ..schema.contract import Contract
 from ..schema.contract_table import Table
-from ..schema.pattern_matching import UPGRADE_PATTERN_SECONDS, limit_pattern_time
 from ..schema.table_ddl import create_index
+from ..schema.validation_limits import UPGRADE_VALIDATION_SECONDS, limit_validation
 from ..sql_syntax import quoted
 from ..storage.project_databases import ProjectDatabases
 from ..sync import row_sql, wire_format
@@ -78,7 +78,7 @@ def _duplicates(connection: apsw.Connection, contract: Contract, steps: Collecti
     return errors
 
 
-@limit_pattern_time(UPGRADE_PATTERN_SECONDS)
+@limit_validation(UPGRADE_VALIDATION_SECONDS)
 def _invalid_rows(connection: apsw.Connection, change: SchemaChange) -> list[ValidationError]:
     """Validate the rows in `to_check`, and all references and list lengths. Raises Rejected for list lengths and
     trees."""

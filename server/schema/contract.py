@@ -17,13 +17,13 @@ from .contract_document import ANNOTATIONS, Document
 from .contract_errors import ContractErrors, Schema, join
 from .contract_table import Table
 from .keywords import check_keywords, walk_schemas
-from .pattern_matching import PATTERN_SECONDS, limit_pattern_time
 from .reference_graph import ReferenceGraph
 from .renames import check_former_names
 from .row_conditions import check_conditions
 from .stored_triggers import check_definitions
 from .table_layout import TableLayout, updates_table
 from .table_options import TableBuilder
+from .validation_limits import DEFAULTS_WORK, VALIDATION_SECONDS, limit_validation
 
 _TOP_LEVEL_KEYWORDS = frozenset(
     "$schema $id $comment $defs title description type properties required additionalProperties examples".split()
@@ -92,7 +92,7 @@ class Contract:
                 errors.add(join(pointer, "x-sql"), "x-sql has no effect here; put it on a table or on a column")
         errors.raise_if_any()
         check_former_names(tables, errors)
-        with limit_pattern_time(PATTERN_SECONDS):
+        with limit_validation(VALIDATION_SECONDS, DEFAULTS_WORK):
             for table in tables.values():
                 _check_rows(table, errors)
                 _check_shared_texts(table, errors)

@@ -2,29 +2,44 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import json
+import math
+import sys
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator
+from functools import cached_property, lru_cache
 from itertools import islice
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import quote
 
 import jsonschema_rs
+import msgspec
 
 from ..model import ValidationError
 from .canonical_json import canonical
-from .contract_document import Document
+from .contract_document import ANNOTATIONS, Document
 from .contract_errors import Schema, join, steps
-from .keywords import SCHEMA_KEYWORDS, SCHEMA_LIST_KEYWORDS, SCHEMA_MAP_KEYWORDS
-from .pattern_matching import compile_pattern, name_pattern
+from .keywords import SCHEMA_KEYWORDS, SCHEMA_LIST_KEYWORDS, SCHEMA_MAP_KEYWORDS, walk_schemas
+from .pattern_matching import name_pattern, read_pattern
+from .reference_graph import MAX_VISITS
 from .unions import UNION_KEYWORDS, discriminator_of, tag_conditions
+from .validation_limits import INLINE_WORK, charge, other_process, spend, timed
+
+T = TypeVar("T")
 
 _URN = "urn:contract"
 MAX_ERRORS = 20
 MAX_MESSAGE_LENGTH = 300
+#: With a schema up to this weight, checking a value takes about as long as decoding it, and needs no limit.
+LIGHT_WEIGHT = 8
+#: Listing errors is this much more work than checking. jsonschema-rs collects all of them before it returns the first.
+ERRORS_FACTOR = 10
 
 
 class _PatternKeyword:
     def __init__(self, parent_schema: Schema, value: Any, schema_path: list[str | int]) -> None:
-        self._pattern = compile_pattern(value)
+        self._pattern = read_pattern(value)
 
     def validate(self, instance: Any) -> None:
         if isinstance(instance, str):
@@ -46,6 +61,7 @@ class SchemaValidator:
     """Validates values against one schema. References resolve within the document."""
 
     def __init__(self, schema: Schema, document: Schema) -> None:
+        self._schema = schema
         self._document = Document(document, "")
         prepared = self._prepare(schema, _URN)
         registry = jsonschema_rs.Registry([(_URN, self._prepare(document, ""))]) if has_references(prepared) else None
@@ -57,17 +73,48 @@ class SchemaValidator:
             pattern_options=jsonschema_rs.RegexOptions(),
             keywords={"pattern": _PatternKeyword, "uniqueItems": _UniqueItemsKeyword},
         )
-        self.is_valid = self._validator.is_valid
+        self._weight = _weight(schema, self._document)
+        self.is_valid: Callable[[Any], bool] = (
+            self._validator.is_valid if self._weight <= LIGHT_WEIGHT else self._is_valid_within_limits
+        )
 
     def errors(self, value: Any, pointer: str) -> Iterator[ValidationError]:
         """Yield at most MAX_ERRORS validation errors. `pointer` is the location of the value in its row."""
+        return iter(self._within_limits(ERRORS_FACTOR, SchemaValidator._list_errors, value, pointer))
+
+    def _is_valid_within_limits(self, value: Any) -> bool:
+        return self._within_limits(1, SchemaValidator._check, value)
+
+    def _within_limits(self, factor: int, method: Callable[..., T], value: Any, *more: Any) -> T:
+        """Call a method here or, if it may take long, in another process. Raises Rejected, Unavailable."""
+        work = factor * self._weight * len(value if isinstance(value, str) else msgspec.json.encode(value))
+        allowed = spend(work)
+        if work <= INLINE_WORK or (isolate := other_process()) is None:
+            return timed(method, self, value, *more)
+        schema, document = self._texts
+        result: T
+        arguments = (schema, document, method, value, *more)
+        result, seconds = isolate(f"contract {hash(document)}", allowed, _call, arguments)
+        charge(seconds)
+        return result
+
+    @cached_property
+    def _texts(self) -> tuple[str, str]:
+        return json.dumps(self._schema), sys.intern(json.dumps(self._document.value))
+
+    def _check(self, value: Any) -> bool:
+        return self._validator.is_valid(value)
+
+    def _list_errors(self, value: Any, pointer: str) -> list[ValidationError]:
+        errors = []
         for error in islice(self._validator.iter_errors(value), MAX_ERRORS):
             where = join(pointer, *error.instance_path)
             if isinstance(error.kind, jsonschema_rs.ValidationErrorKind.Required):
                 where = join(where, error.kind.property)
             is_short = len(error.message) <= MAX_MESSAGE_LENGTH
             message = error.message if is_short else error.message[: MAX_MESSAGE_LENGTH - 3] + "..."
-            yield ValidationError(message, pointer=where)
+            errors.append(ValidationError(message, pointer=where))
+        return errors
 
     def _prepare(self, schema: Any, base: str) -> Any:
         """Copy a schema for jsonschema-rs: absolute references, translated patterns, no `x-` keywords."""
@@ -109,6 +156,42 @@ class SchemaValidator:
                 prepared = join(prepared, "then")
             schema = schema[keyword][int(step) if isinstance(schema[keyword], list) else step]
         return prepared
+
+
+def _call(schema: str, document: str, method: Callable[..., T], *arguments: Any) -> tuple[T, float]:
+    """Runs in the other process. Returns the result and the processor time."""
+    validator = _validator_for(schema, document)
+    start = time.thread_time()
+    return method(validator, *arguments), time.thread_time() - start
+
+
+@lru_cache(maxsize=16)
+def _validator_for(schema: str, document: str) -> SchemaValidator:
+    return SchemaValidator(json.loads(schema), json.loads(document))
+
+
+def _weight(schema: Schema, document: Document) -> int:
+    """How many steps validation can take for one byte of a value. Recursive schemas can exceed this by a factor that
+    `MAX_VISITS` limits."""
+    references = Counter[str]()
+    weights = [0]
+    roots = [schema]
+    for root in roots:
+        for each, _ in walk_schemas(root, ""):
+            weights.append(_own_weight(each))
+            if "$ref" in each:
+                target = document.target(each["$ref"])
+                references[target] += 1
+                if references[target] == 1:
+                    roots.append(document.at(target))
+    return min(sum(weights) * math.prod(references.values()), max(sum(weights), MAX_VISITS * max(weights)))
+
+
+def _own_weight(schema: Schema) -> int:
+    patterns = [*schema.get("patternProperties", ()), *([schema["pattern"]] if "pattern" in schema else ())]
+    members = [schema.get(name, ()) for name in ("enum", "required", "dependentRequired", *SCHEMA_LIST_KEYWORDS)]
+    members += schema.get("dependentRequired", {}).values()
+    return len(schema.keys() - ANNOTATIONS) + sum(map(len, members)) + sum(read_pattern(each).size for each in patterns)
 
 
 def has_references(schema: Any) -> bool:

@@ -11,7 +11,7 @@ import jsonschema_rs
 
 from .contract_document import Document
 from .contract_errors import ContractErrors, Schema, join
-from .pattern_matching import compile_pattern, name_pattern
+from .pattern_matching import MAX_COMPILED_SIZE, name_pattern, read_pattern
 from .patterns import PatternRejected
 from .vocabulary import KEYWORDS, TOP_KEYWORDS, UNSUPPORTED_KEYWORDS
 
@@ -30,6 +30,7 @@ def check_keywords(document: Document, errors: ContractErrors) -> None:
         errors.add("/$schema", f"must be JSON Schema 2020-12: {DIALECT}")
     for schema, pointer in walk_schemas(document.value, ""):
         _check(schema, pointer, document, errors)
+    _compile_patterns(document, errors)
     # jsonschema-rs decides whether the document is valid, 50 times faster than jsonschema, because every project that
     # is opened parses its contract. jsonschema then explains the errors.
     if not _meta_validator().is_valid(document.value):
@@ -69,18 +70,39 @@ def _check(schema: Schema, pointer: str, document: Document, errors: ContractErr
             errors.add_unknown(where, name, known, "a known keyword")
         elif name == "x-sql" and pointer and not isinstance(value, dict):
             errors.add(where, "`x-sql` must be an object with options")
-        elif name in ("pattern", "$ref", "multipleOf"):
+        elif name in ("$ref", "multipleOf"):
             _check_value(name, value, where, document, errors)
         elif name == "patternProperties" and isinstance(value, dict):
             for pattern in value:
                 _check_value(name, pattern, join(where, pattern), document, errors)
 
 
+def _compile_patterns(document: Document, errors: ContractErrors) -> None:
+    """Check that the engine accepts the patterns. Stops before they become too large together."""
+    sources: dict[str, str] = {}
+    for schema, pointer in walk_schemas(document.value, ""):
+        if isinstance(schema.get("pattern"), str):
+            sources.setdefault(schema["pattern"], join(pointer, "pattern"))
+        if isinstance(schema.get("patternProperties"), dict):
+            for source in schema["patternProperties"]:
+                sources.setdefault(source, join(pointer, "patternProperties", source))
+    size = 0
+    for source, pointer in sources.items():
+        try:
+            pattern = read_pattern(source)
+            size += pattern.compiled_size
+            if size > MAX_COMPILED_SIZE:
+                advice = "replace counts such as \\p{L}{1,99} by + and `maxLength`"
+                errors.add(pointer, f"the patterns of the contract are too large together; {advice}")
+                return
+            pattern.compile()
+        except PatternRejected as problem:
+            errors.add(pointer, str(problem))
+
+
 def _check_value(name: str, value: Any, pointer: str, document: Document, errors: ContractErrors) -> None:
     try:
-        if name == "pattern" and isinstance(value, str):
-            compile_pattern(value)
-        elif name == "patternProperties":
+        if name == "patternProperties":
             name_pattern(value)
         elif name == "$ref" and isinstance(value, str):
             document.target(value)

@@ -5,17 +5,23 @@ Rust's `regex` does the matching. It has no lookahead, which Zod and Pydantic ge
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from contextvars import ContextVar
-from dataclasses import dataclass
+from collections.abc import Callable
 from functools import lru_cache
 
 import jsonschema_rs
 
-from ..errors import Rejected
-from .patterns import Assertion, Character, Group, Node, PatternRejected, Repeat, parse_pattern, size_of
+from .patterns import (
+    Assertion,
+    Character,
+    Group,
+    Node,
+    PatternRejected,
+    Repeat,
+    compiled_size_of,
+    parse_pattern,
+    size_of,
+)
+from .validation_limits import has_time_left, timed
 
 MAX_SIZE = 10_000
 #: For `patternProperties`, which jsonschema-rs matches without the limits of this module.
@@ -23,37 +29,18 @@ MAX_NAME_PATTERN_SIZE = 128
 #: Limits on the size of a pattern times the length of a text. One match then takes a few seconds at worst.
 MAX_WORK = 100_000_000
 MAX_LOOKAHEAD_WORK = 1_000_000
-#: Processor time for all matches of one mutation or contract, and for those of all rows in an upgrade.
-PATTERN_SECONDS = 5
-UPGRADE_PATTERN_SECONDS = 60
+#: Limit on the `compiled_size` of all patterns of a contract together. One unit needs about 100 bytes and 1 µs.
+MAX_COMPILED_SIZE = 200_000
+#: Only a few patterns above this `compiled_size` stay compiled.
+LARGE_COMPILED_SIZE = 2000
+#: Limit on the states that the engine remembers for any other pattern.
+STATE_CACHE_BYTES = 256 << 10
 
 _WORD = "[0-9A-Za-z_]"
 
 
-@dataclass(slots=True)
-class _TimeLeft:
-    seconds: float
-
-
-_time_left: ContextVar[_TimeLeft | None] = ContextVar("time_left", default=None)
-
-
-@contextmanager
-def limit_pattern_time(seconds: float) -> Iterator[None]:
-    """Limit the processor time of all matches in the block. Raises Rejected `invalid` if they need more."""
-    left = _TimeLeft(seconds)
-    token = _time_left.set(left)
-    try:
-        yield
-    finally:
-        _time_left.reset(token)
-        if left.seconds < 0:
-            message = f"checking the patterns of the contract took more than {seconds:g} s; simplify them"
-            raise Rejected("invalid", message)
-
-
 class Pattern:
-    """A compiled pattern. `text` spells it for Rust's `regex`. `longest_text` is the length up to which it matches."""
+    """A parsed pattern. `text` spells it for Rust's `regex`. `longest_text` is the length up to which it matches."""
 
     def __init__(self, source: str) -> None:
         self.source = source
@@ -64,41 +51,51 @@ class Pattern:
             raise PatternRejected(f"the pattern {source!r} is too large: with its counts, over {MAX_SIZE:,} characters")
         self.longest_text = (MAX_LOOKAHEAD_WORK if self.has_lookahead else MAX_WORK) // self.size
         self.text = self._flags + _engine_text(self._root)
+        self.compiled_size = compiled_size_of(self._root)
+
+    def compile(self) -> Callable[[str], bool]:
+        """The engine's test. Only caches keep it, so that its memory does not grow with the number of open projects.
+        Raises PatternRejected."""
         try:
-            self._matches = _compile(self.text)
+            return (_compile_large if self.compiled_size > LARGE_COMPILED_SIZE else _compile)(self.text)
         except ValueError:
-            raise PatternRejected(f"the pattern {source!r} is too large, or names an unknown script") from None
+            raise PatternRejected(f"the pattern {self.source!r} is too large, or names an unknown script") from None
 
     def check(self, text: str) -> None:
         """Raise ValueError with the reason unless the text matches."""
         if len(text) > self.longest_text:
             raise ValueError(f"is too long for its pattern, which accepts at most {self.longest_text} characters")
-        left = _time_left.get() or _TimeLeft(0)
-        if left.seconds < 0:
+        if not has_time_left():
             raise ValueError("there is no time left to check its pattern")
-        start = time.thread_time()
-        found = _LookaheadSearch(text, self._flags).finds(self._root) if self.has_lookahead else self._matches(text)
-        left.seconds -= time.thread_time() - start
-        if not found:
+        if not timed(self._matches, text):
             raise ValueError(f"does not match the pattern {self.source}")
+
+    def _matches(self, text: str) -> bool:
+        return _LookaheadSearch(text, self._flags).finds(self._root) if self.has_lookahead else self.compile()(text)
 
 
 @lru_cache(maxsize=1000)
-def compile_pattern(source: str) -> Pattern:
+def read_pattern(source: str) -> Pattern:
     """Raises PatternRejected."""
     return Pattern(source)
 
 
 def name_pattern(source: str) -> str:
     """Translate a pattern of `patternProperties` for jsonschema-rs. Raises PatternRejected."""
-    pattern = compile_pattern(source)
-    if pattern.has_lookahead or pattern.size > MAX_NAME_PATTERN_SIZE:
+    pattern = read_pattern(source)
+    if pattern.has_lookahead or pattern.size > MAX_NAME_PATTERN_SIZE or pattern.compiled_size > LARGE_COMPILED_SIZE:
         raise PatternRejected(f"the pattern {source!r} is too complex for `patternProperties`; use `propertyNames`")
     return pattern.text
 
 
-@lru_cache(maxsize=1000)
+@lru_cache(maxsize=500)
 def _compile(text: str) -> Callable[[str], bool]:
+    options = jsonschema_rs.RegexOptions(dfa_size_limit=STATE_CACHE_BYTES)
+    return jsonschema_rs.validator_for({"pattern": text}, pattern_options=options).is_valid
+
+
+@lru_cache(maxsize=16)
+def _compile_large(text: str) -> Callable[[str], bool]:
     return jsonschema_rs.validator_for({"pattern": text}, pattern_options=jsonschema_rs.RegexOptions()).is_valid
 
 

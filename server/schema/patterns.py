@@ -16,6 +16,8 @@ MAX_LENGTH = 1000
 #: RE2's limit on a count, and on the product of counts inside each other.
 MAX_REPEAT = 1000
 MAX_GROUP_DEPTH = 30
+#: A Unicode property such as `\p{L}` needs as much memory as this many single characters (measured).
+PROPERTY_SIZE = 500
 MAX_CODE_POINT = sys.maxunicode
 
 Ranges = tuple[tuple[int, int], ...]
@@ -97,6 +99,15 @@ def size_of(node: Node) -> int:
     if isinstance(node, Repeat):
         return node.copies * size_of(node.node)
     return 1 + sum(map(size_of, _children(node)))
+
+
+def compiled_size_of(node: Node) -> int:
+    """Like `size_of`, but by the memory that the engine needs. It works on the bytes of UTF-8."""
+    if isinstance(node, Repeat):
+        return node.copies * compiled_size_of(node.node)
+    if isinstance(node, Character):
+        return PROPERTY_SIZE * node.text.lower().count("\\p{") + node.text.count("\\u{")
+    return 1 + sum(map(compiled_size_of, _children(node)))
 
 
 def _copies_of(node: Node) -> int:

@@ -11,7 +11,7 @@ from ..errors import MAX_ERRORS, Rejected
 from ..model import Change, Key, ListLimit, Reference, Row, ValidationError, Value
 from ..schema.contract import Contract
 from ..schema.contract_table import Table
-from ..schema.pattern_matching import PATTERN_SECONDS, limit_pattern_time
+from ..schema.validation_limits import VALIDATION_SECONDS, limit_validation
 from ..sql_syntax import quoted
 from . import row_sql
 from .stored_tables import StoredTable
@@ -142,7 +142,7 @@ class RowChecks:
 
     def check_rows(self, changes: Sequence[Change]) -> None:
         """Check the rows last read by `load_touched` against the contract, then list lengths and trees."""
-        with limit_pattern_time(PATTERN_SECONDS):
+        with limit_validation(VALIDATION_SECONDS):
             self._check_values()
         if {change.op for change in changes} - {"u"}:
             self._check_lengths()

@@ -11,8 +11,9 @@ from hypothesis import strategies as st
 
 from sharelite.errors import Rejected
 from sharelite.schema.json_schema import SchemaValidator
-from sharelite.schema.pattern_matching import compile_pattern, limit_pattern_time
+from sharelite.schema.pattern_matching import read_pattern
 from sharelite.schema.patterns import PatternRejected
+from sharelite.schema.validation_limits import limit_validation
 
 NOT_SUPPORTED = [
     "(?<=a)", "(?<!a)", "(a)\\1", "(?<n>a)\\k<n>", "a(?i)", "(?s).", "a**", "a+*", "^*", "(?=a)+", "a{2,1}", "a{,2}",
@@ -48,12 +49,12 @@ def test_a_pattern_is_enforced(pattern: str, good: str, bad: str) -> None:  # C5
 @pytest.mark.parametrize("pattern", NOT_SUPPORTED, ids=lambda pattern: pattern[:20])
 def test_a_pattern_that_differs_between_engines_is_rejected(pattern: str) -> None:  # C5
     with pytest.raises(PatternRejected):
-        compile_pattern(pattern)
+        read_pattern(pattern).compile()
 
 
 @pytest.mark.parametrize("pattern", ["^(a+)+$", "^(a|aa)*$", "^(?=(a+)+$)", "^(?:(?=(a*)*!?)((a*)*)*)*$"])
 def test_a_pattern_that_stalls_a_backtracking_engine_is_harmless(pattern: str) -> None:  # C680
-    with limit_pattern_time(5):
+    with limit_validation(5):
         assert errors(pattern, "a" * 5000 + "!") == [f"does not match the pattern {pattern}"]
 
 
@@ -64,7 +65,7 @@ def test_the_size_of_a_pattern_limits_the_length_of_a_text() -> None:  # C681
 
 def test_matching_stops_when_its_time_is_used_up() -> None:  # C682
     validator = SchemaValidator({"items": {"not": {"pattern": "^(?=b)(a*)*$"}}}, {})
-    with pytest.raises(Rejected, match="took more than 0.01 s"), limit_pattern_time(0.01):
+    with pytest.raises(Rejected, match="took more than 0.01 s"), limit_validation(0.01):
         validator.is_valid(["a" * 5000] * 10_000)
 
 

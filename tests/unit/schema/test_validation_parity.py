@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from sharelite.schema.json_schema import SchemaValidator
-from sharelite.schema.pattern_matching import compile_pattern
+from sharelite.schema.pattern_matching import read_pattern
 from sharelite.schema.patterns import PatternRejected
 from tests.conftest import LONG
 
@@ -49,7 +49,7 @@ def test_patterns_match_the_same_texts() -> None:  # C271
         inner = "".join(random.choice(ATOMS) + random.choice(REPEATS) for _ in range(random.randint(1, 4)))
         pattern = random.choice(["{}", "^{}$", "^(?:{})$", "{}$", "^{}", "(?i){}"]).format(inner)
         try:
-            compile_pattern(pattern)
+            read_pattern(pattern).compile()
         except PatternRejected:
             continue
         cases += [({"pattern": pattern}, "".join(random.choices(LETTERS, k=random.randint(0, 4)))) for _ in range(5)]
