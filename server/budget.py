@@ -1,9 +1,13 @@
-"""Limits the bytes of memory or disk that requests hold at the same time."""
+"""Limits the memory, disk space and processes that requests hold at the same time."""
 
 from __future__ import annotations
 
+import asyncio
 import threading
 from collections import Counter
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from weakref import WeakValueDictionary
 
 from .errors import Unavailable
 
@@ -72,3 +76,17 @@ class Reservation:
 
     def __exit__(self, *_: object) -> None:
         self.release()
+
+
+class SharedSlots:
+    """A semaphore of which one holder gets at most `share`. Its other requests wait behind those of other holders."""
+
+    def __init__(self, total: int, share: int) -> None:
+        self._all = asyncio.Semaphore(total)
+        self._share = share
+        self._shares: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
+
+    @asynccontextmanager
+    async def hold(self, holder: str) -> AsyncIterator[None]:
+        async with self._shares.setdefault(holder, asyncio.Semaphore(self._share)), self._all:
+            yield

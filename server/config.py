@@ -40,6 +40,8 @@ class Limits(Struct, frozen=True):
     #: HTTP requests, per user (per address without a token): sustained rate and burst.
     requests: int = 1_000
     requests_burst: int = 5_000
+    #: HTTP requests in progress, including live events, per user (per address without a token).
+    open_requests: int = 2_000
     signals: int = 100
     signals_burst: int = 200
     signal: int = 16 * KIB

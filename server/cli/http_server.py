@@ -25,6 +25,7 @@ from websockets.frames import Frame
 from ..api.http import error_responses
 from ..config import Limits
 from ..platforms import system
+from .connection_limit import MAX_CONNECTIONS, ConnectionLimit
 
 LIMITS = Limits()
 #: Time limit for receiving the head of a request.
@@ -58,8 +59,9 @@ def run_now(project: str, step: Callable[[], object]) -> None:
 class HttpProtocol(HttpToolsProtocol):
     """HTTP with limits for the size and duration of request heads, and for clients that do not read responses."""
 
-    def __init__(self, schedule: Schedule, **more: Any) -> None:
+    def __init__(self, schedule: Schedule, limit: ConnectionLimit, **more: Any) -> None:
         super().__init__(**more)
+        self._limit = limit
         self._schedule = schedule
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
@@ -72,8 +74,10 @@ class HttpProtocol(HttpToolsProtocol):
         self._reader_timer: asyncio.TimerHandle | None = None
         super().connection_made(transport)
         self._wait_for_head()
+        self._limit.add(transport, self.client[0] if self.client else "")
 
     def connection_lost(self, exc: Exception | None) -> None:
+        self._limit.remove(self.transport)
         self._cancel(self._head_timer)
         self._cancel(self._body_timer)
         self._cancel(self._reader_timer)
@@ -129,6 +133,7 @@ class HttpProtocol(HttpToolsProtocol):
 
     def on_headers_complete(self) -> None:
         self._in_head = False
+        self._limit.set_busy(self.transport, True)
         self._cancel(self._head_timer)
         super().on_headers_complete()
         if self.cycle is not None:
@@ -143,6 +148,7 @@ class HttpProtocol(HttpToolsProtocol):
     def on_response_complete(self) -> None:
         """If the response ends before the request body, give the client some time to read it, but do not accept data
         forever."""
+        self._limit.set_busy(self.transport, bool(self.pipeline))
         super().on_response_complete()
         if not self._in_head:
             self._body_timer = self.loop.call_later(LINGER_SECONDS, self.transport.close)
@@ -237,6 +243,14 @@ class WebsocketProtocol(WebSocketsSansIOProtocol):
     _pings = 0
     _second = 0.0
 
+    def __init__(self, limit: ConnectionLimit, **more: Any) -> None:
+        super().__init__(**more)
+        self._limit = limit
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._limit.remove(self.transport)
+        super().connection_lost(exc)
+
     def data_received(self, data: bytes) -> None:
         if self._unparsed:
             self._unparsed += data
@@ -323,10 +337,11 @@ class HttpServer(uvicorn.Server):
 
 def uvicorn_config(app: ASGIApp, schedule: Schedule = run_now, **more: Any) -> uvicorn.Config:
     """The uvicorn configuration of Sharelite. `schedule`: see `Sharelite.schedule`."""
+    limit = ConnectionLimit(min(MAX_CONNECTIONS, system.open_file_limit() // 2))
     return uvicorn.Config(
         app,
-        http=partial(HttpProtocol, schedule),  # type: ignore[arg-type]
-        ws=WebsocketProtocol,
+        http=partial(HttpProtocol, schedule, limit),  # type: ignore[arg-type]
+        ws=partial(WebsocketProtocol, limit),  # type: ignore[arg-type]
         ws_max_size=LIMITS.frame,
         ws_per_message_deflate=False,
         ws_ping_interval=20.0,

@@ -177,6 +177,12 @@ def allow_open_files(limit: int) -> None:
         resource.setrlimit(resource.RLIMIT_NOFILE, (limit, hard))
 
 
+def open_file_limit() -> int:
+    """How many files and sockets this process may have open."""
+    soft = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+    return sys.maxsize if soft == resource.RLIM_INFINITY else soft
+
+
 def limit_resources(
     seconds: int | None, *, memory: int | None = None, file_size: int | None = None, files: int | None = None
 ) -> None:

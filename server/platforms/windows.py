@@ -210,6 +210,10 @@ def release_memory() -> None: ...
 def allow_open_files(limit: int) -> None: ...
 
 
+def open_file_limit() -> int:
+    return sys.maxsize
+
+
 def limit_resources(
     seconds: int | None, *, memory: int | None = None, file_size: int | None = None, files: int | None = None
 ) -> None:

@@ -10,11 +10,13 @@ import logging
 import secrets
 import shutil
 from collections.abc import AsyncGenerator, Mapping
+from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 import apsw
 
+from ..budget import SharedSlots
 from ..errors import ShareliteError, Unavailable
 from ..platforms import system
 from ..worker_process import WorkerCall, WorkerProcess
@@ -32,6 +34,7 @@ Form = Literal["db", "sql", "json", "csv", "zip"]
 MAX_WORKING = 4
 #: Limit on open exports, including those with slow readers. Each one needs a process and a copy.
 MAX_OPEN = 32
+MAX_OPEN_PER_CLIENT = 10
 #: Required disk space as a multiple of the database size: the copy, the database generated from it, and a reserve.
 SPACE_FACTOR = 3
 POSITION = 'SELECT version FROM "_sharelite" WHERE id=1'
@@ -57,16 +60,18 @@ class ExportService:
     def __init__(self, files: Files, data: Path) -> None:
         self._files = files
         self._folder = data / "exports"
-        self._open = asyncio.Semaphore(MAX_OPEN)
-        self._working = asyncio.Semaphore(MAX_WORKING)
+        self._open = SharedSlots(MAX_OPEN, MAX_OPEN_PER_CLIENT)
+        self._working = SharedSlots(MAX_WORKING, MAX_WORKING // 2)
         self._cleanups: set[asyncio.Task[None]] = set()
 
     def start(self) -> None:
         """Remove files left by a crash."""
         self._files.remove_folder(self._folder)
 
-    async def export(self, project: Project, form: Form, at: int | None = None, for_excel: bool = False) -> Export:
-        """Start an export. `at` selects an earlier version. Closing the content stops the work.
+    async def export(
+        self, project: Project, client: str, form: Form, at: int | None = None, for_excel: bool = False
+    ) -> Export:
+        """Start an export for a client. `at` selects an earlier version. Closing the content stops the work.
 
         Raises Unavailable if there is no disk space, and ExportFailed, which reading the content may also raise.
         """
@@ -77,9 +82,10 @@ class ExportService:
             with system.using(folder):  # it continues if the request is cancelled
                 return self._copy(reader.connection, folder / "copy.db")
 
-        await self._open.acquire()
+        slot = AsyncExitStack()
+        await slot.enter_async_context(self._open.hold(client))
         try:
-            async with self._working:
+            async with self._working.hold(client):
                 await asyncio.to_thread(self._files.make_folder, folder)
                 if at is not None:
                     await project.history.snapshot(at)
@@ -87,39 +93,41 @@ class ExportService:
                 call = await process.request("export", str(folder / "copy.db"), form, for_excel)
                 skipped = await _next_part(call)
         except BaseException:
-            await self._clean_up(folder, process)
+            await self._clean_up(folder, process, slot)
             raise
-        return Export(version, skipped or {}, self._stream(folder, process, call))
+        return Export(version, skipped or {}, self._stream(folder, process, slot, call, client))
 
     async def close(self) -> None:
         """Wait until finished exports are cleaned up."""
         await asyncio.gather(*self._cleanups, return_exceptions=True)
 
-    async def _stream(self, folder: Path, process: WorkerProcess, call: WorkerCall) -> AsyncGenerator[bytes]:
+    async def _stream(
+        self, folder: Path, process: WorkerProcess, slot: AsyncExitStack, call: WorkerCall, client: str
+    ) -> AsyncGenerator[bytes]:
         """Reads one part per slot, so that an export with a slow reader does not block others."""
         try:
             while True:
-                async with self._working:
+                async with self._working.hold(client):
                     part: bytes | None = await _next_part(call)
                 if part is None:
                     return
                 yield part
         finally:
-            await self._clean_up(folder, process)
+            await self._clean_up(folder, process, slot)
 
-    async def _clean_up(self, folder: Path, process: WorkerProcess) -> None:
+    async def _clean_up(self, folder: Path, process: WorkerProcess, slot: AsyncExitStack) -> None:
         """Clean up even if the request was cancelled, since a cancellation may arrive at any await."""
-        task = asyncio.ensure_future(self._remove(folder, process))
+        task = asyncio.ensure_future(self._remove(folder, process, slot))
         self._cleanups.add(task)
         task.add_done_callback(self._cleanups.discard)
         await asyncio.shield(task)
 
-    async def _remove(self, folder: Path, process: WorkerProcess) -> None:
+    async def _remove(self, folder: Path, process: WorkerProcess, slot: AsyncExitStack) -> None:
         try:
             await asyncio.to_thread(process.close)
             await asyncio.to_thread(self._files.remove_folder, folder)
         finally:
-            self._open.release()
+            await slot.aclose()
 
     def _copy(self, reader: apsw.Connection, target: Path) -> int:
         """Copy the database as the reader sees it. This delays checkpoints only while copying."""

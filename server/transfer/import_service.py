@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING, Any, Literal, TypeVar
 import msgspec
 from msgspec import Struct
 
+from ..budget import SharedSlots
 from ..config import Limits
 from ..errors import (
     AlreadyExists,
@@ -54,10 +55,8 @@ EXPIRY_SECONDS = 24 * 3600
 #: Required disk space as a multiple of the file size: the file, the imported database, its copy as data.db, and a
 #: reserve.
 SPACE_FACTOR = 4
-#: Files converted in parallel.
+#: Files converted in parallel, each of another user.
 CONCURRENCY = 2
-#: CSV files that are converted or wait for that, in memory.
-MAX_CSV_FILES = 8
 PIECE = 1 << 20
 
 
@@ -105,21 +104,14 @@ class ImportService:
         self._imports: dict[str, Import] = {}
         self._locks: dict[str, asyncio.Lock] = {}
         self._tasks: dict[str, asyncio.Task[None]] = {}
-        self._slots = asyncio.Semaphore(CONCURRENCY)
-        self._csv_files = 0
+        self._slots = SharedSlots(CONCURRENCY, 1)
 
     async def import_csv(
         self, project: str, content: bytes, options: csv_import.CsvOptions, user: str
     ) -> csv_import.CsvImported:
-        """Add the rows of a CSV file to a table. Raises as `csv_import.import_csv`, and RateLimited."""
-        if self._csv_files >= MAX_CSV_FILES:
-            raise RateLimited("imports of CSV files at once", 5.0)
-        self._csv_files += 1
-        try:
-            async with self._slots, self._catalog.hold(project) as opened:
-                return await csv_import.import_csv(opened, content, options, user, self._limits.mutation)
-        finally:
-            self._csv_files -= 1
+        """Add the rows of a CSV file to a table. Raises as `csv_import.import_csv`."""
+        async with self._slots.hold(user), self._catalog.hold(project) as opened:
+            return await csv_import.import_csv(opened, content, options, user, self._limits.mutation)
 
     def start(self) -> None:
         """Resume imports after a restart, and remove old ones."""
@@ -222,7 +214,7 @@ class ImportService:
 
     async def _run(self, job: Import, digest: str | None) -> None:
         try:
-            async with self._slots:
+            async with self._slots.hold(job.user):
                 await self._create_project(job, digest)
             job.state = "ready"
             job.progress = None

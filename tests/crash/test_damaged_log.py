@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from sharelite.auth import Identity
 from sharelite.errors import Damaged
 from sharelite.model import Mutation, Outcome
 from sharelite.pipeline.log_rebuild import rebuild_log
@@ -250,3 +251,22 @@ def test_a_project_that_cannot_open_makes_the_server_unready_until_it_can(tmp_pa
         (folder / "sound").write_bytes(sound)
         (folder / "sound").replace(folder / "log.db")
         wait_for(lambda: server.http.get("/readyz").status_code == 200)
+
+
+@pytest.mark.parametrize("can_open", [True, False])
+def test_only_an_owner_of_all_projects_learns_which_one_is_damaged(tmp_path: Path, can_open: bool) -> None:  # W764
+    async def login(token: str | None, connection: object) -> Identity | None:
+        grants = {"operator": "*", "tenant": "team-*"}
+        return Identity(token, ((grants[token], "owner"),)) if token and token in grants else None
+
+    id, folder = project(tmp_path / "data")
+    damage_text(folder / "log.db", TEXT)
+    if not can_open:
+        (folder / "data.db").unlink()
+    with ServerThread(tmp_path / "data", token="operator", authenticate=login) as server:
+        sql_for(server, id).post(COUNT)
+        tokens = ("Bearer operator", "Bearer tenant", "Bearer invalid", "")
+        answers = [server.http.get("/readyz", headers={"authorization": token}) for token in tokens]
+
+    assert {answer.status_code for answer in answers} == {200 if can_open else 503}
+    assert [id in answer.text for answer in answers] == [True, False, False, False]

@@ -1,4 +1,4 @@
-"""Requests that try to take the server's memory, time or disk (SPEC Q640 to W647)."""
+"""Requests that try to take the server's memory, time or disk or connections."""
 
 from __future__ import annotations
 
@@ -6,19 +6,24 @@ import asyncio
 import json
 import socket
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import ExitStack, closing, suppress
+from pathlib import Path
 from typing import Any
 
 import apsw
 import pytest
 from websockets.exceptions import ConnectionClosed
 
+from sharelite.auth import Identity
+from sharelite.budget import FREE_BYTES, Reservation
 from sharelite.config import MIB, Limits
+from sharelite.errors import Unavailable
 from sharelite.model import Statement
 from sharelite.project.project_sql import StatementRejected
 from tests.support.http_project import Sql, error
 from tests.support.server_thread import TIMEOUT, ServerThread
 from tests.support.sql_websocket import Rejection, sql_socket
+from tests.support.waiting import wait_for
 
 #: 12 values of 60 MB at the same time, without a loop in which SQLite could be interrupted.
 WIDE = "length(max(" + ", ".join(f"CAST(zeroblob({60_000_000 + n}) AS TEXT)" for n in range(12)) + "))"
@@ -174,3 +179,42 @@ def test_an_unread_response_keeps_out_large_requests_but_not_small_ones(sql: Sql
 def test_an_sql_websocket_beyond_its_share_of_memory_is_closed(sql: Sql) -> None:  # W647
     with sql_socket(sql.server, sql.project) as ann, pytest.raises(ConnectionClosed):
         ann.request("sql", statements=["SELECT '" + "," * 900_000 + "'"])
+
+
+@pytest.mark.parametrize("route", ["commits?after=1", "diff?from=1"])
+def test_a_large_result_needs_a_share_of_the_memory(server: ServerThread, route: str) -> None:  # W762
+    project = server.project()
+    address = f"/v1/projects/{project}"
+    server.http.post(f"{address}/mutations", json={"changes": [["i", "note", ["a"], {"text": "x" * MIB}]]})
+    memory = server.app.state.backend.catalog.memory
+
+    with Reservation(memory, "user local") as others:
+        wait_for(lambda: _reserves(others, 32 * MIB + FREE_BYTES))
+        assert server.http.get(address).status_code == 200
+        assert error(server.http.get(f"{address}/{route}")) == (503, "unavailable")
+
+    assert len(server.http.get(f"{address}/{route}").content) > MIB
+
+
+def _reserves(reservation: Reservation, size: int) -> bool:
+    with suppress(Unavailable):
+        reservation.add(size)
+    return reservation.size == size
+
+
+def test_a_client_has_a_limited_number_of_open_requests(tmp_path: Path) -> None:  # W761
+    async def login(token: str | None, connection: Any) -> Identity:
+        return Identity(str(token), (("*", "owner"),))
+
+    with ServerThread(tmp_path, token="eve", authenticate=login, limits=Limits(open_requests=2)) as server:
+        address = f"/v1/projects/{server.project()}"
+        with ExitStack() as held:
+            for _ in range(2):
+                held.enter_context(
+                    server.http.stream("GET", f"{address}/commits", headers={"accept": "text/event-stream"})
+                )
+
+            assert error(server.http.get(address)) == (429, "rate_limited")
+            assert server.http.get(address, headers={"authorization": "Bearer ann"}).status_code == 200
+            assert server.http.get("/readyz").status_code == 200
+        wait_for(lambda: server.http.get(address).status_code == 200)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import AsyncIterator, Sequence
 from contextlib import ExitStack, asynccontextmanager
 from typing import TYPE_CHECKING, NamedTuple
@@ -80,6 +81,7 @@ class Backend:
         self.transactions = InteractiveTransactions()
         self.sql_sockets = SqlSockets(catalog, authorizer, settings, metrics, node)
         self._rates = RateLimiter(settings.limits.requests, settings.limits.requests_burst)
+        self._open_requests = Counter[str]()
         self.stopping = False
         #: Wakes streaming responses, also when they have to end.
         self.stream_events: set[asyncio.Event] = set()
@@ -132,8 +134,22 @@ class Backend:
             raise Unauthenticated
         identity = await self.authorizer.identify(token.strip() or None, request)
         self.charge(request, identity, 1.0)
-        request.scope[CLIENT] = rate_limit_key(identity, request)
+        if CLIENT not in request.scope:
+            self._count_open_request(request, rate_limit_key(identity, request))
         return identity
+
+    def _count_open_request(self, request: Request, client: str) -> None:
+        """Count a request until its response has been sent. Raises RateLimited."""
+        if self._open_requests[client] >= self.settings.limits.open_requests:
+            raise RateLimited("requests at once", 1.0)
+        self._open_requests[client] += 1
+        request.scope[CLIENT] = client
+        request.scope[CLEANUP].callback(self._end_request, client)
+
+    def _end_request(self, client: str) -> None:
+        self._open_requests[client] -= 1
+        if not self._open_requests[client]:
+            del self._open_requests[client]
 
     async def authorize(self, request: Request, needed: Role) -> tuple[ProjectRecord, Identity, Role]:
         """The project in the URL, if the caller has the required role and this node is as recent as requested.

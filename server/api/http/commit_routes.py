@@ -14,7 +14,9 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from ...auth import LEEWAY_SECONDS
+from ...budget import Reservation
 from ...errors import BadRequest, CursorGone, Restoring, ShareliteError
+from ...model import EncodedCommit
 from .backend import Backend, backend
 from .request_body import NonNegative, query
 from .responses import Stream
@@ -64,13 +66,14 @@ async def list_commits(request: Request) -> Response:
             raise CursorGone(f"the project was restored, and version {after} belongs to its earlier log")
         await project.catch_up_to(after)  # the client may have this version from another node
         await project.check_cursor(after, digest)
+        memory = server.reserve_memory(request)
         response: Response
         if live:
-            response = Stream(_events(server, project, after, identity), "text/event-stream", stack)
+            response = Stream(_events(server, project, after, identity, memory), "text/event-stream", stack)
         elif "application/x-ndjson" in accept:
-            response = Stream(commit_lines(project, after, project.version), "application/x-ndjson", stack)
+            response = Stream(commit_lines(project, after, project.version, memory), "application/x-ndjson", stack)
         else:
-            page = await project.commits(after, parameters.limit)
+            page = await _reserved_page(project, after, parameters.limit, memory)
             digest = page[-1].digest if page else project.feed.digest
             commits = b",".join(commit.json for commit in page)
             body = b'{"commits":[%b],"version":%d,"digest":"%b"}' % (commits, project.version, digest.encode())
@@ -79,15 +82,26 @@ async def list_commits(request: Request) -> Response:
         return response
 
 
-async def commit_lines(project: Project, after: int, until: int) -> AsyncGenerator[bytes]:
+async def _reserved_page(project: Project, after: int, limit: int, memory: Reservation) -> list[EncodedCommit]:
+    """Read commits, and reserve memory for them and their copy in the response instead of the previous ones. Raises
+    Unavailable."""
+    memory.release()
+    page = await project.commits(after, limit)
+    memory.add(2 * sum([len(commit.json) for commit in page]))
+    return page
+
+
+async def commit_lines(project: Project, after: int, until: int, memory: Reservation) -> AsyncGenerator[bytes]:
     """One commit per line, up to the version at the start of the request."""
     while after < until:
-        page = await project.commits(after, min(1000, until - after))
+        page = await _reserved_page(project, after, min(1000, until - after), memory)
         yield b"".join(commit.json + b"\n" for commit in page)
         after = page[-1].version
 
 
-async def _events(server: Backend, project: Project, cursor: int, identity: Identity) -> AsyncGenerator[bytes]:
+async def _events(
+    server: Backend, project: Project, cursor: int, identity: Identity, memory: Reservation
+) -> AsyncGenerator[bytes]:
     """Every commit as an event whose id is the cursor, and comments that keep the connection open in proxies."""
     epoch = project.epoch.encode()
     expires = None if identity.expires is None else identity.expires + LEEWAY_SECONDS
@@ -96,7 +110,7 @@ async def _events(server: Backend, project: Project, cursor: int, identity: Iden
             while not server.stopping and (expires is None or time.time() < expires):
                 server.authorizer.require_project_role(identity, server.catalog.require_available(project), "reader")
                 changed.clear()
-                page = await project.commits(cursor, server.settings.limits.commits)
+                page = await _reserved_page(project, cursor, server.settings.limits.commits, memory)
                 if page:
                     yield b"".join(
                         b"id: %d@%b@%b\ndata: %b\n\n" % (commit.version, epoch, commit.digest.encode(), commit.json)

@@ -12,6 +12,7 @@ from msgspec import Struct
 from starlette.requests import Request
 from starlette.responses import Response
 
+from ...auth import rate_limit_key
 from ...errors import BadRequest
 from .backend import backend
 from .commit_routes import commit_lines
@@ -48,7 +49,7 @@ async def export(request: Request) -> Response:
     Sharelite-Skipped the triggers that are not exported, as JSON with the reason.
     """
     server = backend(request)
-    record, _, _ = await server.authorize(request, "reader")
+    record, identity, _ = await server.authorize(request, "reader")
     options = query(request, ExportQuery)
     form = options.format
     at = options.version
@@ -66,9 +67,9 @@ async def export(request: Request) -> Response:
         skipped_header: dict[str, str] = {}
         if form == "ndjson":
             version = at or project.version
-            content = commit_lines(project, 0, version)
+            content = commit_lines(project, 0, version, server.reserve_memory(request))
         else:
-            result = await server.exports.export(project, form, at, options.excel)
+            result = await server.exports.export(project, rate_limit_key(identity, request), form, at, options.excel)
             version = result.version
             content = await prefetch_first(result.content)
             skipped_header = _skipped_header(result.skipped)

@@ -17,7 +17,7 @@ from starlette.types import Scope
 
 from ...errors import ShareliteError, Unavailable
 from ...metrics import CONTENT_TYPE
-from .backend import backend
+from .backend import Backend, backend
 from .backup_routes import progress
 from .gzip_encoding import accepts_gzip, compressed_file
 from .responses import json_response
@@ -98,17 +98,32 @@ async def healthz(request: Request) -> Response:
 
 async def readyz(request: Request) -> Response:
     """Whether the server can handle requests. Raises Unavailable if it cannot, if its disk is full, or if a project is
-    out of service. Backup problems and lost history are reported but do not count."""
+    out of service. Backup problems and lost history are reported but do not count. Reasons name projects, files and
+    nodes, so only owners of `*` get them."""
     server = backend(request)
-    if server.node is not None and (problems := server.node.problems()):
-        raise Unavailable("; ".join(problems))
-    await server.catalog.check_ready()
+    is_operator = await _is_operator(server, request)
+    try:
+        if server.node is not None and (problems := server.node.problems()):
+            raise Unavailable("; ".join(problems))
+        await server.catalog.check_ready()
+    except Unavailable:
+        if is_operator:
+            raise
+        raise Unavailable("the server is not ready; to see why, send a token with the role owner for `*`") from None
     report: dict[str, object] = {"status": "ready"}
-    if lost := await server.catalog.lost_history():
+    if is_operator and (lost := await server.catalog.lost_history()):
         report["history_lost"] = lost
     if server.backup is not None:
         report["backup"] = progress(server.backup)
     return json_response(report)
+
+
+async def _is_operator(server: Backend, request: Request) -> bool:
+    """A probe without a valid token still gets the true status."""
+    try:
+        return (await server.identity(request)).role_everywhere() == "owner"
+    except ShareliteError:
+        return False
 
 
 async def metrics(request: Request) -> Response:
