@@ -17,7 +17,7 @@ from weakref import WeakKeyDictionary
 
 import apsw
 
-from ..errors import Rejected, ShareliteError, Unavailable
+from ..errors import DiskError, Rejected, ShareliteError, Unavailable
 from ..model import Mutation
 from ..project import shared_text
 from ..project.project import Project
@@ -54,6 +54,7 @@ CHECKS_PER_TICK = 50
 #: Limits of `flush`: its duration, and the attempts for a text that others change at the same time.
 FLUSH_SECONDS = 30.0
 FLUSH_ATTEMPTS = 3
+FLUSH_FAILED = "cannot save the latest typing in its property (to export or fork without it, specify a version)"
 
 
 @dataclass
@@ -128,7 +129,7 @@ class TextCompaction:
     async def flush(self, project: Project) -> None:
         """Write all typing to its properties now, before the project is copied (SPEC Y626). Works on any node.
 
-        A project that cannot be written, on a full disk for example, can still be copied: that is only logged.
+        A project on a full disk can still be copied: that is only logged. Otherwise, raises Unavailable or Rejected.
         """
         if not project.contract.shared_texts:
             return
@@ -144,8 +145,16 @@ class TextCompaction:
                     for _ in range(FLUSH_ATTEMPTS):
                         if await self._compact(project, contract, text, TextChange(0, 0, is_urgent=True)):
                             break
-        except (ShareliteError, TimeoutError) as problem:
+                    else:
+                        raise Unavailable("other writes keep changing a shared text")
+        except DiskError as problem:
             logger.warning("project %s: copying it without the latest typing: %r", project.id, problem)
+        except TimeoutError:
+            raise Unavailable(f"{FLUSH_FAILED}: it takes too long") from None
+        except Unavailable as problem:
+            raise Unavailable(f"{FLUSH_FAILED}: {problem.why}", problem.retry_after) from problem
+        except Rejected as problem:
+            raise Rejected(problem.code, f"{FLUSH_FAILED}: {problem.message}") from problem
 
     async def _run(self) -> None:
         async with asyncio.TaskGroup() as tasks:

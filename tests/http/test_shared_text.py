@@ -273,6 +273,18 @@ def test_copies_have_the_latest_typing_and_not_what_was_deleted(
     assert b"hunter2" not in export_bytes(plan.http, plan.id, "db")
 
 
+def test_a_copy_fails_if_the_latest_typing_cannot_be_written(server: ServerThread) -> None:  # Y743
+    trigger = "CREATE TRIGGER \"frozen\" BEFORE UPDATE ON note BEGIN SELECT RAISE(ABORT, 'notes are frozen'); END"
+    plan = HttpProject(server, {**contract(), "x-sql": {"triggers": {"frozen": trigger}}})
+    version = plan.do(["i", "note", ["n"], {}], *typed("one"))
+    for answer in (
+        plan.http.get(f"{plan.at}/export", params={"format": "json"}),
+        plan.http.post("/v1/projects", json={"name": server.new_name(), "from": {"project": plan.id}}),
+    ):
+        assert answer.is_client_error and "latest typing" in answer.text and "notes are frozen" in answer.text
+    assert plan.get("export", format="json", version=version) == {"note": [{"id": "n"}]}
+
+
 def long_text(seed: int) -> str:
     return random.Random(seed).randbytes(50_000).hex(" ", 4)[:99_000]
 
