@@ -14,6 +14,7 @@ import { compactedId, readContent, writeContent } from './content.js';
 import { droppedNodes, isAutomatic, liveItem, type DroppedNode } from './editor-updates.js';
 import { Replica } from './replica.js';
 import { textUndoOf, type TextUndo } from './text-undo.js';
+import { UnknownAttributes, type EditorSchema } from './unknown-attributes.js';
 import { unsentTypingOf, type UnsentTyping } from './unsent-typing.js';
 
 /** The tag of the commits with which the server deletes updates that it cannot merge. */
@@ -29,6 +30,8 @@ export interface TextOptions<P = Registered> {
   draft?: Draft<P> | undefined;
   /** The tag of the mutations. Default `text`. */
   tag?: Tag;
+  /** The ProseMirror schema of the editor. With it, unknown attributes are `unsupported` instead of being removed. */
+  schema?: EditorSchema | undefined;
 }
 
 /** A text that several users can type into at once. */
@@ -39,7 +42,8 @@ export interface SharedText {
   readonly readOnly: boolean;
   /**
    * The names of the nodes that a connected editor cannot show, usually because its schema is older than the text;
-   * `formatting` for an unknown mark. They stay in the text, which is read-only here until they are gone.
+   * `formatting` for an unknown mark, `node.attribute` for an attribute that `schema` lacks. They stay in the text,
+   * which is read-only here until they are gone.
    */
   readonly unsupported: readonly string[];
   /** Changes the words that differ; the rest keeps its formatting. Throws StoreError if the text is read-only. */
@@ -73,6 +77,7 @@ export class OpenText implements SharedText {
   private readonly replica: Replica;
   private readonly undo: TextUndo;
   private readonly unsent: UnsentTyping;
+  private readonly unknownAttributes: UnknownAttributes | undefined;
   private readonly changed = new Callbacks<[]>();
   private readonly replaced = new Callbacks<[]>();
   private readonly closing = new Callbacks<[]>();
@@ -82,8 +87,8 @@ export class OpenText implements SharedText {
   /** At the last refresh. */
   private status = { version: 0, pending: 0 };
   /**
-   * What editors get after they have changed a read-only text. It follows the replica, and its own changes are never
-   * stored. Reverting them instead would not end, because a new editor makes the same change again.
+   * What editors get after they have changed a read-only text, or before they would. It follows the replica, and its own
+   * changes are never stored. Reverting them instead would not end, because a new editor makes the same change again.
    */
   private copy: Y.Doc | undefined;
   private needsCopy = false;
@@ -105,6 +110,7 @@ export class OpenText implements SharedText {
     this.replica = new Replica(this.internals, path, true, kind);
     this.undo = textUndoOf(store);
     this.unsent = unsentTypingOf(store);
+    this.unknownAttributes = options.schema && new UnknownAttributes(options.schema);
     attempt(() => this.requireTable());
     this.observe();
     this.refresh();
@@ -242,6 +248,11 @@ export class OpenText implements SharedText {
       replica.cell !== undefined &&
       this.place?.node.schema.readOnly !== true &&
       this.store.canWrite(this.path);
+    const unknown = this.unknownAttributes?.findNew(replica.doc) ?? [];
+    if (unknown.length > 0) {
+      this.keepDropped(unknown);
+      this.needsCopy = true;
+    }
     // The document that an editor has just dropped them from is replaced by the next refresh.
     if (!replica.hasDiscardedEdit) this.dropped = this.dropped.filter(({ id }) => liveItem(replica.doc, id));
     this.readOnly = !this.canWrite || this.dropped.length > 0;

@@ -1,6 +1,6 @@
 /** Rich shared text with real editors, older schemas and hostile updates, on the real server. */
 import { createRequire } from 'node:module';
-import { Editor, Node, getSchema, type Extensions } from '@tiptap/core';
+import { Editor, Extension, Node, getSchema, type Extensions } from '@tiptap/core';
 import Bold from '@tiptap/extension-bold';
 import Collaboration from '@tiptap/extension-collaboration';
 import Document from '@tiptap/extension-document';
@@ -41,6 +41,10 @@ function block(name: string, tag: string, content = ''): Node {
 const OLD = [Document, Paragraph, Text, block('quote', 'blockquote', 'block+')];
 const NEW = [...OLD, Bold, block('heading', 'h1', 'inline*'), block('image', 'hr')];
 
+const ALIGN = Extension.create({
+  addGlobalAttributes: () => [{ types: ['paragraph', 'bold'], attributes: { align: { default: null } } }],
+});
+
 class Author extends User {
   text!: SharedText;
   editor!: Editor;
@@ -49,7 +53,7 @@ class Author extends User {
   connections = 0;
 
   edit(extensions: Extensions, binding = 'Tiptap'): this {
-    this.text = openText(this.store, BODY);
+    this.text = openText(this.store, BODY, { schema: getSchema(extensions) });
     this.text.bind((doc) => {
       const element = document.createElement('div');
       this.doc = doc;
@@ -275,6 +279,30 @@ describe.concurrent('a rich text', { timeout: 300_000 }, () => {
       await eventually(() => expect([early.text.readOnly, late.text.readOnly]).toEqual([false, false]));
       early.type('!');
       await eventually(() => expect(ada.editor.getText().trim()).toBe('!zero one'));
+    });
+
+    it.each([
+      ['paragraph.align', '<p align="right">one</p>'],
+      ['bold.align', '<p><strong align="right">one</strong></p>'],
+    ])('is read-only while it has the unknown attribute %s, which stays (Y744)', async (name, html) => {
+      const { project } = await createNote('<p>one</p>');
+      const early = (await join(project)).edit(NEW, binding);
+      const newer = (await join(project)).edit([...NEW, ALIGN]);
+      newer.editor.commands.setContent(html);
+      await newer.connect();
+      const late = (await join(project)).edit(NEW, binding);
+      for (const old of [early, late]) {
+        await eventually(() => expect([old.text.unsupported, old.text.readOnly]).toEqual([[name], true]));
+        old.type('lost');
+        expect([old.store.rejected.list.length, old.store.status.pending]).toEqual([1, 0]);
+      }
+      expect([early.connections, late.connections, newer.text.readOnly]).toEqual([2, 1, false]);
+      expect(newer.editor.getHTML()).toBe(html);
+
+      late.text.deleteUnsupported();
+      await eventually(() => expect([early.text.readOnly, late.text.readOnly]).toEqual([false, false]));
+      early.type('!');
+      await eventually(() => expect(newer.editor.getHTML()).toBe('<p>!one</p>'));
     });
   });
 
