@@ -26,7 +26,6 @@ from .exceptions import ConnectionLost
 MODES = frozenset({*LEVELS.values(), "read_only"})
 #: SQLAlchemy's dialect is untyped.
 _SQLite: Any = SQLiteDialect
-ACTIONS = ("ondelete", "onupdate")
 #: Arguments of `connect` that can be set in the query of the address, and their types.
 OPTIONS: dict[str, type] = {"timeout": float, "cached_statements": int}
 
@@ -169,12 +168,29 @@ class ShareliteDialect(_SQLite):  # type: ignore[misc]
 
     @cache
     def get_foreign_keys(self, connection: Any, table_name: str, schema: str | None = None, **options: Any) -> Any:
-        """Omits `deferrable` and `initially`: the server always checks references at the end of a commit."""
+        """Omits `deferrable` and `initially`: the server always checks references at the end of a commit.
+
+        SQLAlchemy looks for the actions in the table's SQL, and misses those in the definition of a column.
+        """
         found = super().get_foreign_keys(connection, table_name, schema, **options)
         sql = self._part(connection, table_name).get("x-sql", {})
+        rows = (
+            connection.exec_driver_sql(
+                f"PRAGMA foreign_key_list({self.identifier_preparer.quote_identifier(table_name)})"
+            )
+            .mappings()
+            .all()
+        )
+        by_reference = {}
+        for row in rows:
+            columns = tuple(other["from"] for other in rows if other["id"] == row["id"])
+            actions = {"ondelete": row["on_delete"], "onupdate": row["on_update"]}
+            by_reference[row["table"], columns] = {
+                name: action for name, action in actions.items() if action != "NO ACTION"
+            }
         for each in found:
             each["name"] = _constraint_name(sql, "references", each["constrained_columns"])
-            each["options"] = {name: each["options"][name] for name in ACTIONS if name in each["options"]}
+            each["options"] = by_reference[each["referred_table"], tuple(each["constrained_columns"])]
         return found
 
     @cache

@@ -339,3 +339,17 @@ def test_autogenerate_finds_exactly_the_changed_constraints(connection: sa.Conne
     ]
     Operations(context).drop_constraint("one_login", "person")
     assert compare_metadata(context, models(False)) == []
+
+
+def test_the_actions_of_an_added_reference_survive_the_next_rebuild(chats: Chats) -> None:  # D800
+    with chats.op.batch_alter_table("message") as batch:
+        batch.add_column(sa.Column("quotes", sa.Integer))
+        batch.create_foreign_key("quoted", "chat", ["quotes"], ["id"], ondelete="SET NULL", onupdate="CASCADE")
+    chats.op.alter_column("message", "chat", nullable=False)
+    found = inspect(chats.connection).get_foreign_keys("message")
+    assert {each["name"]: each["options"] for each in found} == {
+        None: {"ondelete": "CASCADE"},
+        "quoted": {"ondelete": "SET NULL", "onupdate": "CASCADE"},
+    }
+    chats.run("UPDATE message SET quotes = 2", "DELETE FROM chat WHERE id = 2")
+    assert chats.rows("SELECT id, quotes FROM message") == [(1, None)]
