@@ -122,7 +122,7 @@ def _push(
             done = done + len(batch)
             version = response["version"]
             progress.update(bar, completed=done)
-    click.echo(f"{done:,} rows, version {version}" if done else "the file has no rows")
+    click.echo(f"{done:,} row{'s' * (done != 1)}, version {version}" if done else "the file has no rows")
 
 
 #: Parent rows per SQL statement.

@@ -53,9 +53,14 @@ class NumberReader:
         )
 
     def plain_number(self, text: str) -> int | float | None:
-        """Read a cell that may be a text too, such as 192.168.100.200: thousands separators make it one."""
-        has_comma = (self._mark or self._usual) == "comma" and "," in text
-        return _parse(text, "comma" if has_comma else "point", may_be_grouped=False)
+        """Read a cell that may be a text too, such as 192.168.100.200: thousands separators make it one, unless it
+        has a fraction. Raises ValueError for 1.234 in a file that may have decimal commas."""
+        if (self._mark or self._usual) != "comma":
+            return _parse(text, "point", may_be_grouped="." in text)
+        if "," in text:
+            return _parse(text, "comma")
+        number = _parse(text, "point", may_be_grouped=False)
+        return number if number is None else self.number(text)
 
 
 def _only_mark(text: str) -> DecimalMark | None:

@@ -9,7 +9,7 @@ import codecs
 import json
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -18,6 +18,7 @@ from ..schema.contract_column import Column
 from ..schema.contract_inference import FRACTIONS
 from ..schema.contract_table import ROWID, Table
 from . import csv_format
+from .csv_dates import DateReader, date_kind
 from .csv_numbers import DecimalMark, NumberReader
 from .documents import NOT_UTF8, DocumentError, Trees, reject_constant, set_path
 
@@ -30,6 +31,8 @@ SEPARATORS = ",;\t|"
 SEPARATOR_LINE = re.compile(r'("?)sep=([^"\r\n])\1[,;\t]*(?=[\r\n])', re.IGNORECASE)
 #: An SQL literal, which exports use in columns that may also hold texts.
 BYTES = re.compile(r"x'((?:[0-9a-f]{2})*)'\Z")
+#: Excel shows numbers of more than 11 digits like this, and saves only what it shows.
+ROUNDED = re.compile(r"-?[1-9](?:[.,][0-9]{1,5})?E\+1[1-9]")
 #: Spreadsheets write booleans in the language of their user.
 BOOLEANS = {
     **dict.fromkeys("true 1 yes wahr vrai verdadero vero verdadeiro waar 是".split(), True),
@@ -44,7 +47,10 @@ def rows(
     decimal: DecimalMark | None = None,
     is_export: bool = False,
 ) -> Trees:
-    """Yield each row as a JSON object, with null for empty cells. `is_export`: empty rows at the end are data too."""
+    """Yield each row as a JSON object, with null for empty cells.
+
+    `is_export`: no spreadsheet has written the file, so dates stay as they are and empty rows at the end are data too.
+    """
     try:
         text = content.decode("utf-8-sig")
     except UnicodeDecodeError as problem:
@@ -52,7 +58,7 @@ def rows(
         return
     named = SEPARATOR_LINE.match(text)
     text = text[named.end() :] if named else text
-    separator = named[2] if named else max(SEPARATORS, key=lambda each: _fit(text, each, table))
+    separator = named[2] if named else _separator(text, table)
     try:
         lines = _lines(text, separator, content.startswith(codecs.BOM_UTF8))
         number, header = next(lines, (1, []))
@@ -63,7 +69,8 @@ def rows(
         columns = _columns(table, names, f"line {number}", errors)
         if not any(columns):
             return
-        numbers = NumberReader(decimal, separator, _numeric_cells(text, separator, columns))
+        numbers = NumberReader(decimal, separator, _cells_of(_is_numeric, text, separator, columns))
+        dates = None if is_export else DateReader(_cells_of(date_kind, text, separator, columns))
         for number, cells in _without_empty_rows(lines, len(names), table.key == (ROWID,), is_export):
             location = f"line {number}"
             if len(cells) != len(names):
@@ -75,7 +82,7 @@ def rows(
             ):
                 errors.append(DocumentError(location, "has a value in a column without a name"))
             else:
-                yield location, _from_cells(columns, cells, numbers, location, errors)
+                yield location, _from_cells(columns, cells, numbers, dates, location, errors)
     except csv_format.InvalidCsv as problem:
         errors.append(DocumentError(f"line {problem.line}", problem.message))
 
@@ -91,6 +98,15 @@ def _lines(text: str, separator: str, is_for_excel: bool = False) -> Iterator[Li
             yield number, cells
 
 
+def _separator(text: str, table: Table) -> str:
+    """The header shows the separator. If it has one name, a comma without quotes shows that it is the semicolon."""
+    best = max(SEPARATORS, key=lambda each: _fit(text, each, table))
+    with suppress(csv_format.InvalidCsv):  # reported when the rows are read
+        if _fit(text, best, table)[1] == 1 and any(len(cells) > 1 for _, cells in _lines(text, best)):
+            return ";"
+    return best
+
+
 def _fit(text: str, separator: str, table: Table) -> tuple[int, int]:
     """How well a separator splits the header: the numbers of known names and of all names."""
     try:
@@ -100,9 +116,12 @@ def _fit(text: str, separator: str, table: Table) -> tuple[int, int]:
     return sum(column is not None for column in _find_columns(table, [cell.text for cell in header])), len(header)
 
 
-def _numeric_cells(text: str, separator: str, columns: Sequence[Column | None]) -> Iterator[str]:
-    places = [place for place, column in enumerate(columns) if column is not None and _is_numeric(column)]
-    also_texts = {place for place, column in enumerate(columns) if column is not None and _accepts_text(column)}
+def _cells_of(
+    is_wanted: Callable[[Column], object], text: str, separator: str, columns: Sequence[Column | None]
+) -> Iterator[str]:
+    """The cells of some columns, except those that quotes mark as texts."""
+    places = [place for place, column in enumerate(columns) if column is not None and is_wanted(column)]
+    also_texts = {place for place, column in enumerate(columns) if column is not None and _is_mixed(column)}
     if places:
         with suppress(csv_format.InvalidCsv):  # reported when the rows are read
             for _, cells in _lines(text, separator):
@@ -153,6 +172,7 @@ def _from_cells(
     columns: Sequence[Column | None],
     cells: Sequence[csv_format.CsvCell],
     numbers: NumberReader,
+    dates: DateReader | None,
     location: str,
     errors: list[DocumentError],
 ) -> dict[str, Any]:
@@ -163,6 +183,8 @@ def _from_cells(
         is_null = cell.text == "" and not (cell.in_quotes and (column.form == "base64" or _accepts_text(column)))
         try:
             value = None if is_null else _from_cell(column, cell, numbers)
+            if dates and isinstance(value, str) and not (cell.in_quotes and _is_mixed(column)):
+                value = dates.iso_text(value, kind) if (kind := date_kind(column)) else value
             set_path(tree, column.path or (column.name,), value if column.path else column.to_stored(value))
         except (ValueError, RecursionError, InvalidValue) as problem:
             errors.append(DocumentError(f"{location}, {column.pointer}", str(problem)))
@@ -182,6 +204,11 @@ def _accepts_text(column: Column) -> bool:
     return column.form == "any"
 
 
+def _is_mixed(column: Column) -> bool:
+    """Whether a column accepts texts among other values."""
+    return column.type != "TEXT" and _accepts_text(column)
+
+
 def _from_cell(column: Column, cell: csv_format.CsvCell, numbers: NumberReader) -> Any:
     """Convert a cell to a value of the column's type. Raises ValueError."""
     text = cell.text
@@ -192,9 +219,14 @@ def _from_cell(column: Column, cell: csv_format.CsvCell, numbers: NumberReader) 
             raise ValueError(f"must be true or false, not {text[:80]!r}")
         return BOOLEANS[text.lower()]
     if column.form == "json":
-        return json.loads(text, parse_constant=reject_constant)
+        try:
+            return json.loads(text, parse_constant=reject_constant)
+        except json.JSONDecodeError as problem:
+            raise ValueError(f'must be JSON, such as ["a", "b"], not {text[:80]!r} ({problem.msg})') from None
     if cell.in_quotes and _accepts_text(column):
         return text
+    if (column.declared or "").upper() in ("BOOLEAN", "BOOL") and text.lower() in BOOLEANS:
+        return int(BOOLEANS[text.lower()])
     if column.form == "any" and (literal := BYTES.match(text)) is not None:
         return bytes.fromhex(literal[1])
     number = numbers.number(text.strip(" \t")) if _is_numeric(column) else numbers.plain_number(text)
@@ -204,5 +236,8 @@ def _from_cell(column: Column, cell: csv_format.CsvCell, numbers: NumberReader) 
         except InvalidValue:
             return text
     if number is None:
-        raise ValueError(f"must be a number, not {text[:80]!r}")
+        advice = "; save the cells without a percent or currency format" if re.search(r"[%$€£¥￥]", text) else ""
+        raise ValueError(f"must be a number, not {text[:80]!r}{advice}")
+    if column.type == "INTEGER" and ROUNDED.fullmatch(text):
+        raise ValueError(f"{text} has lost its last digits; give the cells a number format without an exponent")
     return number

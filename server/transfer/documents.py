@@ -33,14 +33,14 @@ class DocumentError(Struct, frozen=True):
 
 
 class InvalidDocument(ShareliteError):
-    """The document does not match the contract. Nothing has been sent."""
+    """The document cannot be read, or does not match the contract. Nothing has been sent."""
 
     code = "invalid"
 
     def __init__(self, errors: Sequence[DocumentError]) -> None:
         self.locations = tuple(errors)
         more = [f"... and {len(errors) - MAX_ERRORS:,} more"] if len(errors) > MAX_ERRORS else []
-        self.message = "\n  ".join(["the document does not match the contract:", *map(str, errors[:MAX_ERRORS]), *more])
+        self.message = "\n  ".join(["the file cannot be imported:", *map(str, errors[:MAX_ERRORS]), *more])
 
 
 def as_utf8(content: bytes, encoding: str | None) -> bytes:

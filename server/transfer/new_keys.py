@@ -18,6 +18,11 @@ from .documents import Trees
 
 #: Texts under other names, such as a country code, have a meaning that nothing can invent.
 _ID_NAME = re.compile(r"(?i:(?:.*_)?(?:id|uuid|guid))|.*[a-z]I[dD]")
+#: The formats of Pydantic and Zod for which a random key is valid.
+_FORMATS: dict[str, Callable[[], str]] = {
+    **dict.fromkeys(["uuid", "uuid4", "guid"], lambda: str(uuid.uuid4())),
+    "nanoid": lambda: secrets.token_urlsafe(16)[:21],
+}
 
 
 class KeyFactory(Struct, frozen=True):
@@ -55,7 +60,7 @@ def with_keys(table: Table, rows: Trees, keys: KeyFactory) -> Trees:
     else:
         for location, tree in rows:
             if _lacks(tree, column.name):
-                tree[column.name] = str(uuid.uuid4()) if column.schema.get("format") == "uuid" else keys.text()
+                tree[column.name] = _FORMATS.get(column.schema.get("format", ""), keys.text)()
             yield location, tree
 
 
@@ -78,7 +83,9 @@ def _generated_column(table: Table) -> Column | None:
     refers = any(column.name in link.columns for link in table.foreign_keys)
     if len(table.own_key) > 1 or len(column.path) != 1 or column.form != "plain" or refers:
         return None
-    is_id = column.type == "INTEGER" or column.schema.get("format") == "uuid" or _ID_NAME.fullmatch(column.name)
+    if column.type == "INTEGER":
+        return column
+    is_id = column.schema["format"] in _FORMATS if "format" in column.schema else _ID_NAME.fullmatch(column.name)
     return column if is_id else None
 
 

@@ -1,10 +1,11 @@
-"""CSV as spreadsheets write and read it (SPEC J700 to J705)."""
+"""CSV as spreadsheets write and read it (SPEC J700 to J705, J800 to J804)."""
 
 from __future__ import annotations
 
 import codecs
 import re
 import uuid
+from datetime import date
 from typing import Any
 
 import apsw
@@ -27,6 +28,11 @@ PROPERTIES = {
     "open": {"type": "boolean"},
     "price": {"type": ["number", "string"], "x-sql": {"declared": "DECIMAL(10,2)"}},
     "mixed": {"type": ["number", "string"]},
+    "flag": {"type": ["integer", "string"], "x-sql": {"declared": "BOOLEAN"}},
+    "tags": {"type": "array"},
+    "day": {**TEXT, "format": "date"},
+    "moment": {**TEXT, "format": "date-time"},
+    "stamp": {"type": ["number", "string"], "x-sql": {"declared": "DATETIME"}},
 }
 
 
@@ -108,12 +114,14 @@ def test_rows_without_an_id_get_one_of_the_right_kind() -> None:  # J702
     (one,), (other,) = (change[2] for change in read("name\na\nb\n"))
     assert one != other and re.fullmatch(r"[\w-]{22}", one)
     assert uuid.UUID(read("name\na\n", kind={**TEXT, "format": "uuid"})[0][2][0]).version == 4
+    assert uuid.UUID(read("name\na\n", kind={**TEXT, "format": "uuid4"})[0][2][0]).version == 4
+    assert re.fullmatch(r"[\w-]{21}", read("name\na\n", kind={**TEXT, "format": "nanoid"})[0][2][0])
     assert read("name\na\n", kind={"type": "integer"})[0][2] == [8]
     numbered = read("id,name\n,a\n20,b\n,c\n", kind={"type": "integer"})
     assert {change[3]["name"]: change[2] for change in numbered} == {"b": [20], "a": [21], "c": [22]}
 
 
-@pytest.mark.parametrize("options", [{"key": "country"}, {"op": "s"}])
+@pytest.mark.parametrize("options", [{"key": "country"}, {"op": "s"}, {"kind": {**TEXT, "format": "ulid"}}])
 def test_keys_are_not_invented_if_they_have_a_meaning_or_rows_are_updated(options: Any) -> None:  # J702
     with pytest.raises(InvalidDocument, match="is required"):
         read("name\na\n", **options)
@@ -139,3 +147,62 @@ def test_an_export_for_excel_has_no_formulas_and_round_trips(texts: list[str]) -
     by_semicolons = re.split(r"[;\r\n]", exported.decode())
     assert [cell for cell in by_commas + by_semicolons if re.match(r'[ \t"]*[-+=@]', cell)] == []
     assert cells(exported) == [{"name": text, "mixed": text, "people": -1} for text in texts]
+
+
+@pytest.mark.parametrize(
+    ("column", "written", "meant"),
+    [
+        ("day", ["3/4/2026", "12/31/2026", "2026-01-02"], ["2026-03-04", "2026-12-31", "2026-01-02"]),
+        ("day", ["03/04/2026", "31/12/2026"], ["2026-04-03", "2026-12-31"]),
+        ("day", ["03.04.2026", "5/5/2026", "soon"], ["2026-04-03", "2026-05-05", "soon"]),
+        ("day", ["2026/3/4 0:00", "2026年3月4日"], ["2026-03-04", "2026-03-04"]),
+        ("moment", ["12/31/2026 12:05 AM", "2026-12-31T10:00:00Z"], ["2026-12-31T00:05:00", "2026-12-31T10:00:00Z"]),
+        ("stamp", ["31.12.2026 14:30", '"31.12.2026"'], ["2026-12-31 14:30:00", "31.12.2026"]),
+        ("name", ["31.12.2026"], ["31.12.2026"]),
+    ],
+)
+def test_dates_are_stored_as_in_iso_8601(column: str, written: list[str], meant: list[str]) -> None:  # J800
+    assert [row[column] for row in cells("\n".join([column, *written]))] == meant
+
+
+@given(st.lists(st.dates(date(1900, 1, 1)), max_size=4), st.sampled_from(["%m/%d/%Y", "%d/%m/%Y", "%d.%m.%Y"]))
+def test_a_date_is_read_correctly_or_not_at_all(days: list[date], form: str) -> None:  # J800
+    content = "\n".join(["day", *(day.strftime(form) for day in days)])
+    if "/" in form and all(day.day <= 12 for day in days) and any(day.day != day.month for day in days):
+        with pytest.raises(InvalidDocument, match="can mean .* yyyy-mm-dd"):
+            read(content)
+    else:
+        assert [row["day"] for row in cells(content)] == [day.isoformat() for day in days]
+
+
+@pytest.mark.parametrize(
+    ("content", "message"),
+    [
+        ("day\n3/4/2026\n13/1/2026\n1/13/2026", "can mean 2026-03-04 or 2026-04-03"),
+        ("day\n12/31/26", "four-digit year"),
+        ("day\n31-Dec-2026", "in digits"),
+        ("day\n30.02.2026", "not a valid date"),
+        ("day\n2026/1/2 14:30", "without a time"),
+        ("people\n4.00638E+12", "has lost its last digits"),
+        ("size\n12%", "without a percent or currency format"),
+        ("tags\nred", "must be JSON, such as"),
+        ("name;mixed\na;1.234", "can mean 1.234 or 1234"),
+    ],
+)
+def test_a_cell_that_cannot_be_read_with_certainty_is_an_error(content: str, message: str) -> None:  # J800, J801
+    with pytest.raises(InvalidDocument, match=f"line 2, /.*{message}"):
+        read(content)
+
+
+def test_a_column_for_numbers_and_texts_follows_the_decimal_mark() -> None:  # J701
+    assert [row["mixed"] for row in cells("mixed;size\n1.234,50;0,5\n1.234;\n1.5;\n")] == [1234.5, 1234, 1.5]
+
+
+def test_a_single_column_may_have_commas_without_quotes() -> None:  # J802
+    assert cells("name\r\nMüller, Anna\r\n") == [{"name": "Müller, Anna"}]
+    assert cells("size\r\n1,234\r\n") == [{"size": 1.234}]
+    assert cells("name\r\na;b\r\n") == [{"name": "a;b"}]
+
+
+def test_a_column_that_is_declared_boolean_gets_numbers() -> None:  # J804
+    assert [row["flag"] for row in cells('flag\nFALSE\nWAHR\n"FALSE"\n2\n')] == [0, 1, "FALSE", 2]
