@@ -20,8 +20,8 @@ export function merge(
     paths.push(path);
     return now;
   }
-  // A contract upgrade may have turned a scalar value into an object or list.
-  if (node?.kind === 'branch' && isObject(before)) return mergeBranch(node, before, now as Fields, path, paths);
+  // A contract upgrade may have turned a scalar value into an object or list, and an object may be nullable.
+  if (node?.kind === 'branch' && isObject(before) && isObject(now)) return mergeBranch(node, before, now, path, paths);
   if (node?.kind === 'list' && Array.isArray(before)) return mergeList(node.table, before, now as Tree[], path, paths);
   if (sameTree(before, now)) return before;
   paths.push(path);
