@@ -47,6 +47,7 @@ const MESSAGES: [RegExp, string][] = [
   [/^.+ (?:items|properties)[,;] .*at least (\d+).*/, '至少需要 $1 项'],
   [/^.+ (?:items|properties)[,;] .*at most (\d+).*/, '不能超过 $1 项'],
   [/^does not match the pattern (.+)/, '格式不正确，应匹配 $1'],
+  [/^does not have the format (.+)/, '格式不正确，应为 $1 格式'],
   [/^is too long for its pattern.* (\d+) characters/, '不能超过 $1 个字符'],
   [/^it has the same item twice$/, '不能包含重复的项'],
   [/^.+ is required with (.+)/, '填写 $1 后，此项必填'],

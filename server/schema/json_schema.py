@@ -7,7 +7,7 @@ import math
 import sys
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property, lru_cache
 from itertools import islice
 from typing import Any, TypeVar
@@ -107,7 +107,7 @@ class SchemaValidator:
 
     def _list_errors(self, value: Any, pointer: str) -> list[ValidationError]:
         errors = []
-        for error in islice(self._validator.iter_errors(value), MAX_ERRORS):
+        for error in islice(_causes(self._validator.iter_errors(value)), MAX_ERRORS):
             where = join(pointer, *error.instance_path)
             if isinstance(error.kind, jsonschema_rs.ValidationErrorKind.Required):
                 where = join(where, error.kind.property)
@@ -192,6 +192,25 @@ def _own_weight(schema: Schema) -> int:
     members = [schema.get(name, ()) for name in ("enum", "required", "dependentRequired", *SCHEMA_LIST_KEYWORDS)]
     members += schema.get("dependentRequired", {}).values()
     return len(schema.keys() - ANNOTATIONS) + sum(map(len, members)) + sum(read_pattern(each).size for each in patterns)
+
+
+def _causes(errors: Iterable[jsonschema_rs.ValidationError]) -> Iterator[jsonschema_rs.ValidationError]:
+    """Replace the error of a union with those of the one alternative that an object is meant to be (SPEC C800)."""
+    kinds = jsonschema_rs.ValidationErrorKind
+    for error in errors:
+        meant = []
+        if isinstance(error.kind, kinds.AnyOf | kinds.OneOfNotValid) and isinstance(error.instance, dict):
+            depth = len(error.instance_path)
+            meant = [inner for inner in error.kind.context if not any(_rules_out(each, depth) for each in inner)]
+        yield from _causes(meant[0]) if len(meant) == 1 and meant[0] else [error]
+
+
+def _rules_out(error: jsonschema_rs.ValidationError, depth: int) -> bool:
+    """Whether an error shows that the object at this depth has another type or another tag than the alternative."""
+    kinds = jsonschema_rs.ValidationErrorKind
+    if len(error.instance_path) == depth:
+        return isinstance(error.kind, kinds.Type | kinds.FalseSchema)
+    return len(error.instance_path) == depth + 1 and isinstance(error.kind, kinds.Constant | kinds.Enum)
 
 
 def has_references(schema: Any) -> bool:

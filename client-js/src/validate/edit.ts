@@ -48,7 +48,8 @@ function reject(errors: ValidationError[]): void {
   const [first] = errors;
   if (first === undefined) return;
   const key = first.key === undefined ? '' : ` ${JSON.stringify(first.key)}`;
-  throw new StoreError('invalid', `${first.table}${key}: ${first.pointer}: ${first.message}`, errors);
+  const where = first.pointer ? `${first.pointer}: ` : '';
+  throw new StoreError('invalid', `${first.table}${key}: ${where}${first.message}`, errors);
 }
 
 interface CountedList {

@@ -1,6 +1,7 @@
 /**
  * A JSON Schema validator that reports errors like the server: at the property, missing properties at their own place,
- * and alternatives (`anyOf`, `oneOf`, `not`) as one error. It does not use eval, which pages may forbid.
+ * and alternatives (`anyOf`, `oneOf`, `not`) as one error, unless a tag selects one. It does not use eval, which pages
+ * may forbid.
  *
  * It supports the keywords that contracts may use (SPEC C4) and ignores the descriptive ones.
  */
@@ -19,6 +20,8 @@ export interface SchemaError {
 
 /** Maximum number of errors reported for a value. */
 const MAX_ERRORS = 20;
+/** Longer patterns, such as that of Zod for an e-mail address, tell a user less than the name of their format. */
+const MAX_SHOWN_PATTERN = 40;
 
 /** The page cannot check a pattern. It then accepts the whole value, and the server decides. */
 class UncheckedPattern extends Error {}
@@ -76,8 +79,14 @@ export class SchemaValidator {
     found: SchemaError[],
   ): void {
     const report = (message: string): void => void found.push({ message, pointer: at });
-    const fits = (schemas: unknown): number =>
-      (schemas as unknown[]).filter((schema) => !this.hasOtherTag(schema, value) && this.fits(schema, value)).length;
+    const fits = (schemas: unknown): number => {
+      const candidates = (schemas as unknown[]).filter((schema) => !this.hasOtherTag(schema, value));
+      if (candidates.length !== 1 || !isObject(value))
+        return candidates.filter((schema) => !this.lacksRequired(schema, value) && this.fits(schema, value)).length;
+      // The errors of the only candidate say more than one about the union (SPEC C800).
+      this.validate(candidates[0], value, at, found);
+      return 1;
+    };
     if ($ref !== undefined)
       this.validate(this.document.at(decodeURIComponent(($ref as string).slice(1))), value, at, found);
     for (const schema of (allOf ?? []) as unknown[]) this.validate(schema, value, at, found);
@@ -90,17 +99,24 @@ export class SchemaValidator {
 
   /** Rules out an alternative without looking deeper. Without this, recursive unions take exponential time. */
   private hasOtherTag(alternative: unknown, value: unknown): boolean {
-    const { type, required = [], properties = {} } = this.document.follow(alternative as Schema, '').schema;
+    const { type, properties = {} } = this.document.follow(alternative as Schema, '').schema;
     if (!isObject(value)) return type === 'object';
-    if ((required as string[]).some((name) => !Object.hasOwn(value, name))) return true;
+    if (type !== undefined && ![type].flat().includes('object')) return true;
     return Object.entries(properties as Record<string, Schema>).some(([name, inner]) => {
       const tags = Object.hasOwn(value, name) ? listedValues(this.document.follow(inner, '').schema) : undefined;
       return tags !== undefined && !tags.some((tag) => same(tag, value[name]));
     });
   }
 
-  private text({ pattern }: Schema, value: string, at: string, found: SchemaError[]): void {
-    const message = pattern === undefined ? undefined : this.mismatch(pattern as string, value);
+  private lacksRequired(alternative: unknown, value: unknown): boolean {
+    const { required = [] } = this.document.follow(alternative as Schema, '').schema;
+    return isObject(value) && (required as string[]).some((name) => !Object.hasOwn(value, name));
+  }
+
+  private text({ pattern, format }: Schema, value: string, at: string, found: SchemaError[]): void {
+    let message = pattern === undefined ? undefined : this.mismatch(pattern as string, value);
+    if (format !== undefined && message?.endsWith(pattern as string) && (pattern as string).length > MAX_SHOWN_PATTERN)
+      message = `does not have the format ${format as string}`;
     if (message !== undefined) found.push({ message, pointer: at });
   }
 

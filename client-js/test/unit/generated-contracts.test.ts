@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import * as z from 'zod';
-import type { Store } from '../../src/api.js';
+import type { Store, Tree } from '../../src/api.js';
 import { ENGINES } from '../engines.js';
 import { FakeServer } from '../fake/server.js';
 import { connectStore } from '../fake/store.js';
@@ -11,7 +11,15 @@ const Item = z.object({
   place: z.object({ lon: z.number(), lat: z.number().default(0) }).nullable(),
   wait: z.iso.duration().optional(),
 });
-const CONTRACT = z.toJSONSchema(z.object({ item: z.array(Item) }));
+const Shape = z.discriminatedUnion('kind', [
+  z.object({ kind: z.literal('box'), width: z.number() }),
+  z.object({ kind: z.literal('sphere'), radius: z.number().positive() }),
+]);
+const Part = z.discriminatedUnion('type', [
+  z.object({ id: z.string(), type: z.literal('marker'), shape: Shape.nullish() }),
+  z.object({ id: z.string(), type: z.literal('camera'), zoom: z.number() }),
+]);
+const CONTRACT = z.toJSONSchema(z.object({ item: z.array(Item), part: z.array(Part) }));
 
 async function open(): Promise<Store> {
   const store = await connectStore(new FakeServer(ENGINES[0]!, CONTRACT));
@@ -21,7 +29,7 @@ async function open(): Promise<Store> {
 
 it('checks patterns from the first edit on (C690)', async () => {
   const store = await open();
-  expect(() => store.set('item/a', { wait: 'P' })).toThrow(/does not match the pattern/);
+  expect(() => store.set('item/a', { wait: 'P' })).toThrow(/does not have the format duration$/);
   store.set('item/a', { wait: 'PT1H' });
 });
 
@@ -40,6 +48,28 @@ it('reads a nullable object as null until it has a value (C685)', async () => {
   expect(store.get('item/a/place')).toEqual({ lon: 10, lat: 0 });
   store.set('item/a/place', null);
   expect(store.get('item/a')).toEqual({ id: 'a', size: 5, place: null });
+});
+
+it('tells subscribers when an object becomes null (C685)', async () => {
+  const store = await open();
+  store.set('item/a', { place: { lon: 1 } });
+  const seen: unknown[] = [];
+  for (const path of ['item', 'item/a', 'item/a/place'])
+    store.subscribe(path, (value, { paths }) => seen.push([value, paths]));
+  await store.set('item/a/place', null).confirmed;
+  const row = { id: 'a', size: 5, place: null };
+  expect(seen).toEqual(expect.arrayContaining([[row], row, null].map((value) => [value, ['item/a/place']])));
+});
+
+it.each<[Tree, string]>([
+  [{ type: 'marker', shape: { kind: 'sphere', radius: -1 } }, '/shape/radius: it must be more than 0'],
+  [{ type: 'marker', shape: { kind: 'box' } }, '/shape/width: width is required'],
+  [{ type: 'marker', shape: { kind: 'cone' } }, '/shape: it fits'],
+  [{ type: 'camera' }, '/zoom: zoom is required'],
+  [{ type: 'marker', zoom: 2 }, '/zoom: nothing is allowed here'],
+])('reports the errors of the alternative that %j names (C800)', async (row, message) => {
+  const store = await open();
+  expect(() => store.set('part/a', row)).toThrow(`part ["a"]: ${message}`);
 });
 
 it('leaves patterns to the server while their engine is missing (C690)', async () => {

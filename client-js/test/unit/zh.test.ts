@@ -28,6 +28,7 @@ it.each<[Schema, Tree, string]>([
   [{ maxProperties: 1 }, { a: 1, b: 2 }, '不能超过 1 项'],
   [{ pattern: '^#.+$' }, 'red', '格式不正确，应匹配 ^#.+$'],
   [{ pattern: '(?=a).{997}' }, 'a'.repeat(1001), '不能超过 1000 个字符'],
+  [{ pattern: 'a'.repeat(41), format: 'email' }, 'red', '格式不正确，应为 email 格式'],
   [{ uniqueItems: true }, [1, 1], '不能包含重复的项'],
   [{ required: ['a'] }, {}, '此项必填'],
   [{ dependentRequired: { a: ['b'] } }, { a: 1 }, '填写 a 后，此项必填'],
