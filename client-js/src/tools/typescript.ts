@@ -8,7 +8,7 @@ import { readContract } from '../contract/read-contract.js';
 import { isObject } from '../capture/wire.js';
 import { toHex } from '../capture/base64.js';
 import { Document, sqlOf, propertiesOf, stepsOf, type Schema } from '../contract/contract-schema.js';
-import { listedValues, unionKeyword } from '../contract/unions.js';
+import { discriminatorOf, listedValues, unionKeyword } from '../contract/unions.js';
 import { memo } from '../memo.js';
 
 const IDENTIFIER = /^[A-Za-z_$][\p{L}\p{N}_$]*$/u;
@@ -146,12 +146,13 @@ class Writer {
     return union(this.follow(schema, depth));
   }
 
-  /** The members of the union type of a schema. A recursive schema gets a name. */
-  private follow(schema: unknown, depth: number): string[] {
-    const { pointer } = this.document.follow(schema as Schema | boolean, '');
+  /** The members of the union type of a schema. A recursive schema gets a name. `tag`: a required property. */
+  private follow(schema: unknown, depth: number, tag?: string): string[] {
+    const { pointer, schema: found } = this.document.follow(schema as Schema | boolean, '');
     if (pointer !== '' && this.document.recursive(pointer))
       return [memo(this.recursive, pointer, () => this.uniqueName(`${stepsOf(pointer).at(-1)} value`))];
-    return this.alternatives(this.document.follow(schema as Schema | boolean, '').schema, depth);
+    const required = [...((found.required ?? []) as string[]), tag];
+    return this.alternatives(tag === undefined ? found : { ...found, required }, depth);
   }
 
   private alternatives(schema: Schema, depth: number): string[] {
@@ -160,7 +161,10 @@ class Writer {
     const values = listedValues(schema);
     if (values !== undefined) return values.length > 0 ? values.map((value) => canonical(value)) : ['never'];
     const keyword = 'properties' in schema || 'items' in schema ? undefined : unionKeyword(schema);
-    const inner = keyword ? (schema[keyword] as unknown[]).flatMap((one) => this.follow(one, depth + 1)) : ['unknown'];
+    const tag = discriminatorOf(schema);
+    const inner = keyword
+      ? (schema[keyword] as unknown[]).flatMap((one) => this.follow(one, depth + 1, tag))
+      : ['unknown'];
     if (!inner.includes('unknown')) return inner;
     if ('type' in schema) return kindsOf(schema).map((kind) => this.kind(kind, schema, depth));
     const [only, second] = (schema.allOf ?? []) as unknown[];
@@ -225,7 +229,7 @@ function property(name: string): string {
 function* comment(schema: Schema, indent: string): Generator<string> {
   const texts = ['title', 'description'].map((keyword) => schema[keyword]).filter((text) => typeof text === 'string');
   const text = texts.join(': ').trim().split(/\s+/u).join(' ').replaceAll('*/', '* /');
-  const defaultText = 'default' in schema ? canonical(schema.default) : '';
+  const defaultText = (schema.default ?? null) === null ? '' : canonical(schema.default);
   const sentence = text && defaultText && !/[.!?]$/.test(text) ? `${text}.` : text;
   const shown = [sentence, defaultText && `Default: ${defaultText}.`].filter(Boolean).join(' ').replaceAll('*/', '* /');
   if (shown) yield `${indent}/** ${shown} */`;

@@ -42,6 +42,18 @@ describe('sharelite types', () => {
     expect(runCli('types', join(folder, 'contracts'), '-o', join(folder, 'src'))).not.toContain('written');
   });
 
+  it('requires the discriminator of a union, and mentions no default of null (S70)', () => {
+    const box = { type: 'object', properties: { kind: { const: 'box' } }, additionalProperties: false };
+    const ball = { ...box, properties: { kind: { const: 'ball' } } };
+    const shape = { oneOf: [box, ball], discriminator: { propertyName: 'kind' } };
+    const text = runCli(
+      'types',
+      put('todo.schema.json', todo({ shape, note: { type: ['string', 'null'], default: null } })),
+    );
+    expect(text).toContain('shape?: { kind: "box" } | { kind: "ball" };');
+    expect(text).not.toContain('Default');
+  });
+
   it.each([
     [['tpyes'], "no command 'tpyes'"],
     [['types'], 'missing contract file'],
