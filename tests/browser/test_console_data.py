@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+import uuid
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -502,3 +503,29 @@ def test_a_million_rows_are_browsed_and_edited_without_loading_them(
     assert project.sql("SELECT count(*) FROM book") == [[1_000_000]]
     received = "performance.getEntriesByType('resource').filter(({ name }) => name.includes('/v1/'))"
     assert page.evaluate(f"{received}.reduce((sum, entry) => sum + entry.decodedBodySize, 0)") < 1_000_000
+
+
+def test_rows_of_a_generated_contract_are_added_and_edited(server: ServerThread, open_window: Open) -> None:  # C801
+    number = {"type": "number"}
+    pivot = {"type": "object", "required": ["x"], "properties": {"x": number}}
+    book = table(
+        "id",
+        "pivot",
+        id={**TEXT, "format": "uuid"},
+        size={"anyOf": [number, {"type": "null"}], "default": 5},
+        pivot={"anyOf": [pivot, {"type": "null"}]},
+        seen={"type": ["boolean", "null"]},
+    )
+    project = Project(server, open_window, server.project(contract={"type": "object", "properties": {"book": book}}))
+    project.sql("""INSERT INTO book(id, "pivot.x") VALUES ('a', 1)""")
+    page = project.open()
+    expect(cell(page, "book/a/seen").get_by_role("checkbox")).to_be_checked(indeterminate=True)
+    edit(page, "book/a/pivot.x", "")
+    expect(cell(page, "book/a/pivot.x")).to_have_text("NULL")
+    button(page, "Add row").click()
+    expect(page.locator("dialog").get_by_label("size")).to_have_value("5")
+    page.locator("dialog").get_by_label("size").fill("")
+    submit(page)
+    project.wait_for(4)
+    ((key, size),) = project.sql("SELECT id, size FROM book WHERE id != 'a'")
+    assert (str(uuid.UUID(key)), uuid.UUID(key).version, size) == (key, 4, None)

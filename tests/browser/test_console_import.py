@@ -100,7 +100,7 @@ def test_a_dropped_database_is_imported_and_other_files_are_rejected(
 
 def test_a_spreadsheet_is_imported_and_exported(
     server: RunningServer, open_window: Open, tmp_path: Path
-) -> None:  # J707
+) -> None:  # J707, J803
     expect.set_options(timeout=TIMEOUT)
     page = open_window(server.url)
     drop(page, "sheet.db", database_bytes(tmp_path / "sheet.db", "CREATE TABLE t(id INTEGER PRIMARY KEY, a TEXT)"))
@@ -108,7 +108,9 @@ def test_a_spreadsheet_is_imported_and_exported(
     (tmp_path / "in.csv").write_bytes("a\r\n=北京\r\n".encode("gbk"))
     button(page, "Import CSV").click()
     page.locator("dialog [type=file]").set_input_files(tmp_path / "in.csv")
+    expect(page.locator("dialog [name=encoding]")).to_have_value("cp1252")
     page.locator("dialog [name=encoding]").select_option("gbk")
+    expect(page.get_by_label("Preview")).to_have_value("a\n=北京")
     submit(page)
     expect(page.get_by_role("grid")).to_contain_text("=北京")
     follow(page, "Settings")

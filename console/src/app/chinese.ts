@@ -88,6 +88,7 @@ export const chinese = {
   'Traditional Chinese (Big5)': '繁体中文（Big5）',
   'Japanese (Shift JIS)': '日文（Shift JIS）',
   'Western European (Windows-1252)': '西欧（Windows-1252）',
+  'Preview: if letters are wrong, choose another encoding': '预览：如果出现乱码，请换一种编码',
   'Decimal mark': '小数点符号',
   Automatic: '自动',
   'Update rows whose key exists': '更新主键已存在的行',

@@ -19,7 +19,9 @@ export const fieldError = (error: ErrorLike | undefined): string | undefined =>
 export function errorText({ message, code, errors = [] }: ErrorLike): string {
   const first = errors.slice(0, 8);
   const details = first.map((error) => `${error.pointer ?? ''} ${error.message}`.trim());
-  const english = (first.some((error) => error.message === message) ? details : [message, ...details]).join('\n');
+  // The message often ends with the first error.
+  const others = details.filter((_, at) => at > 0 || !message.endsWith(first[0]!.message));
+  const english = (first.some((error) => error.message === message) ? details : [message, ...others]).join('\n');
   if (language.get() !== 'zh') return english;
   const translated = errorMessage({ message, code, errors: first });
   return code === undefined || code === 'invalid' || translated.includes(message)

@@ -101,6 +101,9 @@ export function Cell({ table, leaf, row, value, partial, at }: Props) {
           tabIndex={-1}
           aria-label={leaf.column}
           checked={value === true}
+          ref={(box) => {
+            if (box) box.indeterminate = leaf.nullable && typeof value !== 'boolean';
+          }}
           onChange={() => attempt(() => write(value !== true))}
         />
       ) : reference && target?.every((part) => part !== null && part !== undefined) ? (

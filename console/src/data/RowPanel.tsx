@@ -1,6 +1,6 @@
 /** The form of a row, generated from the contract. */
 import { Fragment, useEffect, useId, useLayoutEffect, useMemo, useRef, useState, type ReactNode } from 'react';
-import { newId, StoreError, type Key, type Tree, type ValidationError } from 'sharelite';
+import { StoreError, type Key, type Tree, type ValidationError } from 'sharelite';
 import type { Field as BoundField } from 'sharelite/forms';
 import { useField } from 'sharelite/forms/react';
 import { DraftProvider, StoreProvider, useDraft, useRow } from 'sharelite/react';
@@ -23,6 +23,7 @@ import { attempt, ErrorMessage, notify } from '../ui/messages';
 import { Binary, isBinary, sizeOf } from './Binary';
 import { insertsOf, updateOf, useLoadedRows } from './editing';
 import { Input, type InputProps } from './Input';
+import { keyGenerator } from './newKeys';
 import { cellValue, equalTo, rowsHref, whereKey, type Row } from './rows';
 import { fromText, inDisplayOrder, parseJson, propertyPath, toText, typeName } from './values';
 
@@ -216,7 +217,9 @@ export function NewRowPanel({
   const isReference = schema.info.get(table.name)!.references.some(({ columns }) => columns.includes(table.own[0]!));
   const generated =
     table.own.length === 1 && !isReference
-      ? table.root.leaves.find(({ column }) => column === table.own[0])
+      ? table.root.leaves.find(
+          (leaf) => leaf.column === table.own[0] && (leaf.type === 'INTEGER' || keyGenerator(leaf)),
+        )
       : undefined;
   // A right such as `comment@author` applies only to rows that name the user.
   const owners = (store.status.edits ?? [])
@@ -227,8 +230,9 @@ export function NewRowPanel({
   const [errors, setErrors] = useState<ValidationError[]>([]);
   const [lists, setLists] = useState(new Map<Table, string>());
 
-  const newKey = async ({ column, type }: Leaf): Promise<Tree> => {
-    if (type !== 'INTEGER') return newId();
+  const newKey = async (leaf: Leaf): Promise<Tree> => {
+    const { column, type } = leaf;
+    if (type !== 'INTEGER') return keyGenerator(leaf)!();
     const sql = `SELECT coalesce(max(${quoted(column)}), 0) + 1 FROM ${quoted(table.name)} ${parent.length > 0 ? whereKey(table, parent) : ''}`;
     return (await runSql(project.id, [{ sql, params: parent }])).results[0]!.rows[0]![0]!;
   };
@@ -286,7 +290,7 @@ export function NewRowPanel({
               <Field
                 table={table}
                 leaf={leaf}
-                text={texts.get(leaf.column) ?? toText(leaf.default, leaf)}
+                text={texts.get(leaf.column) ?? toText(leaf.default ?? leaf.storedDefault, leaf)}
                 binary={binary(leaf)}
                 onText={(text) => setText(leaf.column, text)}
                 error={fieldError(errors.find(({ pointer }) => pointer === pointerOf(leaf.column)))}

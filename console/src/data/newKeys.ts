@@ -1,0 +1,23 @@
+/** Random keys for new rows, in the formats of server/transfer/new_keys.py. */
+import { newId } from 'sharelite';
+import type { Leaf } from '../app/clientInternals';
+
+/** Version 4 (RFC 9562 section 5.4). Pages that are served without TLS have no `crypto.randomUUID`. */
+function newUuid(): string {
+  const bytes = crypto.getRandomValues(new Uint8Array(16));
+  bytes[6] = (bytes[6]! & 0x0f) | 0x40;
+  bytes[8] = (bytes[8]! & 0x3f) | 0x80;
+  const digits = Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
+  return digits.replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
+}
+
+const GENERATORS = new Map<unknown, () => string>([
+  [undefined, newId],
+  ['uuid', newUuid],
+  ['uuid4', newUuid],
+  ['guid', newUuid],
+  ['nanoid', () => newId().slice(0, 21)],
+]);
+
+/** undefined if no random text has the format of the key, as with a date or an e-mail address. */
+export const keyGenerator = ({ schema }: Leaf): (() => string) | undefined => GENERATORS.get(schema.format);
