@@ -86,7 +86,8 @@ class PeerSession:
         self._unauthenticated_bytes = 0
         self._plain = bytearray()
         self.peer: Member | None = None
-        self._advance()
+        if expects is not None:
+            self._advance()
 
     def handshake_bytes(self) -> bytes:
         return self._outgoing.read()

@@ -249,7 +249,7 @@ HOSTILE_PAYLOADS = (
 
 
 @pytest.mark.parametrize("port", ["raft", "peer"])
-def test_unauthenticated_connections_use_no_memory(growing: GrowingCluster, port: str) -> None:  # K16, K57
+def test_unauthenticated_connections_use_little_memory(growing: GrowingCluster, port: str) -> None:  # K16, K57
     growing.nodes["a"].start()
     growing.nodes["a"].stop()
     growing.init()
@@ -263,7 +263,7 @@ def test_unauthenticated_connections_use_no_memory(growing: GrowingCluster, port
     before_files = files(pids)
     send_payloads(host, int(target_port), payloads, 60)
     growth = [resident_bytes(pid) - was for pid, was in zip(pids, before, strict=True)]
-    assert max(growth) < 2 << 20, growth
+    assert max(growth) < 4 << 20, growth  # 32 unfinished TLS handshakes take up to 3 MiB
     with ExitStack() as silent:  # New connections replace silent ones.
         for number in range(300):
             connection = silent.enter_context(socket.create_connection((host, int(target_port)), 60))

@@ -101,8 +101,8 @@ def assert_once(writers: list[Writer], commits: list[dict[str, Any]]) -> None:
             (writer.client, counter): version for counter, (kind, version) in answers if kind == "committed"
         }
         mine = {id: version for id, version in versions.items() if id[0] == writer.client}
-        assert mine.items() <= acknowledged.items()
-        assert {kind for kind, _ in writer.answers.values()} == {"committed", "invalid"}
+        assert mine == acknowledged
+        assert {kind for kind, _ in writer.answers.values()} == {"committed", "no_op", "invalid"}
 
 
 def assert_rows(rows: set[str], commits: list[dict[str, Any]]) -> None:

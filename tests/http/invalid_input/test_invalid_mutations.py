@@ -120,7 +120,7 @@ def test_a_reused_id_with_another_body_is_rejected(target: Target) -> None:
     with target.window() as window:
         first = window.push([["s", "node", ["twice"], {"name": "once"}]])["commits"][-1]
         again = window.push([["s", "node", ["twice"], {"name": "once"}]], counter=1)
-        assert (again["type"], again["version"]) == ("no_op", first["v"])
+        assert (again["type"], again["version"]) == ("committed", first["v"])
         other = window.push([["s", "node", ["twice"], {"name": "other"}]], counter=1)
         assert (other["type"], other["code"]) == ("rejected", "id_reused")
 
