@@ -23,7 +23,7 @@ from .row_conditions import check_conditions
 from .stored_triggers import check_definitions
 from .table_layout import TableLayout, updates_table
 from .table_options import TableBuilder
-from .validation_limits import DEFAULTS_WORK, VALIDATION_SECONDS, limit_validation
+from .validation_limits import CONTRACT_WORK, VALIDATION_SECONDS, limit_validation
 
 _TOP_LEVEL_KEYWORDS = frozenset(
     "$schema $id $comment $defs title description type properties required additionalProperties examples".split()
@@ -92,7 +92,7 @@ class Contract:
                 errors.add(join(pointer, "x-sql"), "x-sql has no effect here; put it on a table or on a column")
         errors.raise_if_any()
         check_former_names(tables, errors)
-        with limit_validation(VALIDATION_SECONDS, DEFAULTS_WORK):
+        with limit_validation(VALIDATION_SECONDS, CONTRACT_WORK):
             for table in tables.values():
                 _check_rows(table, errors)
                 _check_shared_texts(table, errors)
@@ -141,13 +141,14 @@ def _check_shared_texts(table: Table, errors: ContractErrors) -> None:
 
 def _check_rows(table: Table, errors: ContractErrors) -> None:
     """Check that each default is valid, and that a singleton table's row is valid when it holds only defaults."""
+    rules = table.rules  # compiles the schemas, within the caller's limit
     for column in table.properties:
         default = column.stored_default if column.nullable else column.default
         if default is not None:
-            for error in table.rules.check_cell(column.name, default):
+            for error in rules.check_cell(column.name, default):
                 errors.add(join(column.location, "default"), error.message)
     if table.singleton:
-        for error in table.rules.check({"_id": 1} | table.stored_defaults, None):
+        for error in rules.check({"_id": 1} | table.stored_defaults, None):
             errors.add(
                 table.location,
                 f"a singleton starts with its defaults, but {error.pointer}: {error.message}; add a default",

@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property, lru_cache
 from itertools import islice
 from typing import Any, TypeVar
-from urllib.parse import quote
 
 import jsonschema_rs
 import msgspec
@@ -19,7 +18,7 @@ import msgspec
 from ..model import ValidationError
 from .canonical_json import canonical
 from .contract_document import ANNOTATIONS, Document
-from .contract_errors import Schema, join, steps
+from .contract_errors import Schema, join
 from .keywords import SCHEMA_KEYWORDS, SCHEMA_LIST_KEYWORDS, SCHEMA_MAP_KEYWORDS, walk_schemas
 from .pattern_matching import name_pattern, read_pattern
 from .reference_graph import MAX_VISITS
@@ -28,13 +27,15 @@ from .validation_limits import INLINE_WORK, charge, other_process, spend, timed
 
 T = TypeVar("T")
 
-_URN = "urn:contract"
+_IGNORED = ANNOTATIONS | {"$id", "$schema", "$defs", "contentSchema"}
 MAX_ERRORS = 20
 MAX_MESSAGE_LENGTH = 300
 #: With a schema up to this weight, checking a value takes about as long as decoding it, and needs no limit.
 LIGHT_WEIGHT = 8
 #: Listing errors is this much more work than checking. jsonschema-rs collects all of them before it returns the first.
 ERRORS_FACTOR = 10
+#: Work for each byte of a schema that is compiled. Each column has its own copy of the schemas that it refers to.
+COMPILE_FACTOR = 2
 
 
 class _PatternKeyword:
@@ -63,11 +64,16 @@ class SchemaValidator:
     def __init__(self, schema: Schema, document: Schema) -> None:
         self._schema = schema
         self._document = Document(document, "")
-        prepared = self._prepare(schema, _URN)
-        registry = jsonschema_rs.Registry([(_URN, self._prepare(document, ""))]) if has_references(prepared) else None
+        #: The pointers that references lead to, and their numbers in the `$defs` of the copy.
+        self._targets: dict[str, int] = {}
+        prepared = self._prepare(schema)
+        definitions: Schema = {}
+        prepared["$defs"] = definitions
+        while pending := list(self._targets)[len(definitions) :]:
+            definitions |= {str(self._targets[each]): self._prepare(self._document.at(each)) for each in pending}
+        spend(COMPILE_FACTOR * len(json.dumps(prepared)))
         self._validator = jsonschema_rs.Draft202012Validator(
             prepared,
-            registry=registry,
             offline=True,
             validate_formats=False,
             pattern_options=jsonschema_rs.RegexOptions(),
@@ -116,23 +122,25 @@ class SchemaValidator:
             errors.append(ValidationError(message, pointer=where))
         return errors
 
-    def _prepare(self, schema: Any, base: str) -> Any:
-        """Copy a schema for jsonschema-rs: absolute references, translated patterns, no `x-` keywords."""
+    def _prepare(self, schema: Any) -> Any:
+        """Copy a schema for jsonschema-rs: numbered references, translated patterns, no annotations."""
         if not isinstance(schema, dict):
             return schema
         copy: Schema = {}
         for name, value in schema.items():
+            if name in _IGNORED or name.startswith("x-"):
+                continue
             if name == "$ref":
-                copy[name] = f"{base}#{quote(self._prepared_pointer(self._document.target(value)), safe='/$')}"
+                copy[name] = f"#/$defs/{self._targets.setdefault(self._document.target(value), len(self._targets))}"
             elif name == "patternProperties":
-                copy[name] = {name_pattern(pattern): self._prepare(inner, base) for pattern, inner in value.items()}
+                copy[name] = {name_pattern(pattern): self._prepare(inner) for pattern, inner in value.items()}
             elif name in SCHEMA_KEYWORDS:
-                copy[name] = self._prepare(value, base)
+                copy[name] = self._prepare(value)
             elif name in SCHEMA_LIST_KEYWORDS:
-                copy[name] = [self._prepare(inner, base) for inner in value]
+                copy[name] = [self._prepare(inner) for inner in value]
             elif name in SCHEMA_MAP_KEYWORDS:
-                copy[name] = {key: self._prepare(inner, base) for key, inner in value.items()}
-            elif name not in ("$id", "$schema", "contentSchema") and not name.startswith("x-"):
+                copy[name] = {key: self._prepare(inner) for key, inner in value.items()}
+            else:
                 copy[name] = value
         for name in schema.keys() & UNION_KEYWORDS:
             for number, condition in tag_conditions(self._document, schema, name).items():
@@ -140,22 +148,6 @@ class SchemaValidator:
         if (tag := discriminator_of(schema)) is not None:
             copy["required"] = list(dict.fromkeys([*schema.get("required", ()), tag]))
         return copy
-
-    def _prepared_pointer(self, pointer: str) -> str:
-        """The location of a schema in the copy, in which the alternatives with a tag have moved into `then`."""
-        schema: Any = self._document.value
-        prepared = ""
-        rest = iter(steps(pointer))
-        for keyword in rest:
-            prepared = join(prepared, keyword)
-            if keyword in SCHEMA_KEYWORDS or (step := next(rest, None)) is None:
-                schema = schema[keyword]
-                continue
-            prepared = join(prepared, step)
-            if keyword in UNION_KEYWORDS and int(step) in tag_conditions(self._document, schema, keyword):
-                prepared = join(prepared, "then")
-            schema = schema[keyword][int(step) if isinstance(schema[keyword], list) else step]
-        return prepared
 
 
 def _call(schema: str, document: str, method: Callable[..., T], *arguments: Any) -> tuple[T, float]:

@@ -23,8 +23,8 @@ VALIDATION_SECONDS = 5
 UPGRADE_VALIDATION_SECONDS = 60
 #: More work than this is done in another process, if the thread has one.
 INLINE_WORK = 2_000_000
-#: Work for all defaults of a contract. They are validated wherever the contract is parsed.
-DEFAULTS_WORK = 5_000_000
+#: Work for compiling the schemas of a contract and checking its defaults. It is done wherever the contract is parsed.
+CONTRACT_WORK = 5_000_000
 
 #: Calls a function with arguments in a process that is killed after some seconds, and waits for the result. Gets a name
 #: for the fair sharing of processes, the seconds, the function and the arguments.
@@ -52,7 +52,8 @@ def limit_validation(seconds: float, work: float = math.inf) -> Iterator[None]:
     finally:
         _allowance.reset(token)
         if left.work < 0:
-            raise Rejected("invalid", "the defaults are too large to check against their schemas; shorten them")
+            advice = "shorten its defaults, or refer to large schemas from fewer properties"
+            raise Rejected("invalid", f"the contract is too large to check; {advice}")
         if left.seconds < 0:
             advice = "write less at once, or simplify its patterns and alternatives"
             raise Rejected("invalid", f"checking values against the contract took more than {seconds:g} s; {advice}")

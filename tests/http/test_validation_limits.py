@@ -16,6 +16,7 @@ from tests.support.server_thread import ServerThread
 #: A list of numbers, each of which is compared with 300 others.
 ELABORATE = {"type": "array", "items": {"allOf": [{"not": {"const": number}} for number in range(1, 301)]}}
 ZEROS = [0] * 4000
+LIST_OF_BIG = {"type": "array", "items": {"$ref": "#/properties/item/items/properties/big"}}
 
 
 def contract(**properties: Any) -> dict[str, Any]:
@@ -59,9 +60,10 @@ def test_errors_from_another_process_name_their_place(server: ServerThread) -> N
     [
         ({f"v{n}": {"type": "string", "pattern": rf"\p{{L}}{{150}}{n}"} for n in range(150)}, "too large together"),
         ({"v": {"type": "object", "patternProperties": {r"\p{L}{100}": {}}}}, "too complex"),
-        ({"v": {**ELABORATE, "default": ZEROS}}, "defaults are too large"),
+        ({"v": {**ELABORATE, "default": ZEROS}}, "too large to check"),
+        ({"big": {"enum": list(range(20_000))}} | {f"v{n}": LIST_OF_BIG for n in range(100)}, "too large to check"),
     ],
-    ids=["patterns", "pattern of names", "default"],
+    ids=["patterns", "pattern of names", "default", "references"],
 )
 def test_an_expensive_contract_is_rejected(server: ServerThread, properties: Any, message: str) -> None:  # C761
     answer = server.http.post("/v1/projects", json={"name": server.new_name(), "contract": contract(**properties)})
