@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import ExitStack, asynccontextmanager, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -15,6 +15,7 @@ import apsw
 from msgspec import Struct
 from msgspec.structs import replace
 
+from ..budget import Reservation
 from ..errors import NotLeading, Rejected, Unavailable
 from ..model import (
     Base,
@@ -107,7 +108,7 @@ class History:
         #: Held during a merge with a project whose id is greater. Merges in both directions share this lock.
         self.merge_lock = asyncio.Lock()
         self._cached_diff: VersionDiff | None = None
-        self._cache_timer: asyncio.TimerHandle | None = None
+        self._cache_cleanup = ExitStack()
 
     async def named_versions(self) -> list[NamedVersion]:
         """All named versions, sorted by version."""
@@ -208,18 +209,29 @@ class History:
             found = await self._project.readers.run(self._publisher.past_snapshots.create_base, snapshot)
             yield ForkSource(snapshot.manifest.version, *found)
 
-    async def diff(self, start: int, end: int) -> VersionDiff:
-        """The combined changes from one version to a later one. Raises Rejected `too_large` or `over_budget`."""
-        diff = self._cached_diff
-        if diff is None or (diff.start, diff.end) != (start, end):
-            diff = await self._project.readers.log(lambda log: VersionDiff(start).read(log, end))
-            if diff.rewritten:
-                diff.override(await self._diff_snapshots(start, end))
-            self._cache_diff(diff)
-        return diff
+    def reserve_memory(self) -> Reservation:
+        """An empty reservation for comparing versions. The cached diff makes room for it."""
+        self._clear_cache()
+        return Reservation(self._project.memory, f"history of {self._project.id}")
 
-    async def _diff_snapshots(self, start: int, end: int) -> list[Change]:
+    async def diff(self, start: int, end: int) -> VersionDiff:
+        """The combined changes from one version to a later one. Raises Rejected `too_large` or `over_budget`, and
+        Unavailable."""
+        async with self._project.readers.comparing():
+            diff = self._cached_diff
+            if diff is None or (diff.start, diff.end) != (start, end):
+                with ExitStack() as stack:
+                    diff = VersionDiff(start, stack.enter_context(self.reserve_memory()))
+                    await self._project.readers.log(partial(diff.read, end=end))
+                    if diff.rewritten:
+                        diff.override(await self._diff_snapshots(diff))
+                    self._cache_diff(diff, stack.pop_all())
+            return diff
+
+    async def _diff_snapshots(self, diff: VersionDiff) -> list[Change]:
         """Compare the snapshots of two versions, as if the earlier one had been upgraded to the later contract."""
+        start = diff.start
+        end = diff.end
         for version in (start, end):
             await self.snapshot(version)
 
@@ -227,7 +239,7 @@ class History:
             with self._open_snapshot(start) as before, self._open_snapshot(end) as after:
                 former, current = (Contract.parse(read_contract(each)) for each in (before, after))
                 earlier = earlier_tables(former, current, _names_since(start, former, current, after))
-                return [inverse(change) for change in changes_back_to(after, before, earlier)]
+                return diff.collect(map(inverse, changes_back_to(after, before, earlier)))
 
         return await self._project.readers.run(work)
 
@@ -289,12 +301,25 @@ class History:
     async def _roll_back_to(
         self, version: int, make_mutation: Callable[[PreparedChanges], Mutation], skip_invalid: bool, dry_run: bool
     ) -> RollbackResult:
+        with self.reserve_memory() as memory:
+            return await self._plan_and_write(version, make_mutation, skip_invalid, dry_run, memory)
+
+    async def _plan_and_write(
+        self,
+        version: int,
+        make_mutation: Callable[[PreparedChanges], Mutation],
+        skip_invalid: bool,
+        dry_run: bool,
+        memory: Reservation,
+    ) -> RollbackResult:
         project = self._project
         current = project.version  # newer commits may not be in data.db yet
         plan: RollbackPlan | Rejected
         try:
-            diff = await project.readers.log(lambda log: VersionDiff(version).read(log, current))
-            plan = await self._plan_from_snapshot(version, skip_invalid) if diff.rewritten else RollbackPlan(diff)
+            diff = await project.readers.compare(lambda log: VersionDiff(version, memory).read(log, current))
+            plan = RollbackPlan(diff)
+            if diff.rewritten:
+                plan = await self._plan_from_snapshot(version, skip_invalid, memory)
         except Rejected as rejected:
             plan = rejected
 
@@ -349,7 +374,7 @@ class History:
         repeated = outcome.kind == "committed" and outcome.version <= transaction.base
         return WriteResult(outcome, prepared.changes, skipped, repeated)
 
-    async def _plan_from_snapshot(self, version: int, skip_invalid: bool) -> RollbackPlan:
+    async def _plan_from_snapshot(self, version: int, skip_invalid: bool, memory: Reservation) -> RollbackPlan:
         """Plan a rollback across a contract that rewrote tables, by comparing both states: the log lacks these
         changes."""
         snapshot = await self.snapshot(version)
@@ -368,9 +393,11 @@ class History:
                 if errors and not skip_invalid:
                     why = f"the contract has changed since: {errors[0].message}. Use `partial` to restore the rest"
                     raise Rejected("contract_changed", why, tuple(errors))
-                return RollbackPlan(VersionDiff(base), list(changes_back_to(now, then, earlier)), tuple(errors))
+                since = VersionDiff(base, memory)
+                return RollbackPlan(since, since.collect(changes_back_to(now, then, earlier)), tuple(errors))
 
-        return await self._project.readers.query(compare)
+        async with self._project.readers.comparing():
+            return await self._project.readers.query(compare)
 
     @uncancelled
     async def _append_named_version(self, build: NamedVersionFactory) -> NamedVersion:
@@ -387,14 +414,14 @@ class History:
             return unchanged.named_version
         return results[-1]
 
-    def _cache_diff(self, diff: VersionDiff) -> None:
-        if self._cache_timer is not None:
-            self._cache_timer.cancel()
+    def _cache_diff(self, diff: VersionDiff, cleanup: ExitStack) -> None:
+        cleanup.callback(asyncio.get_running_loop().call_later(CACHE_SECONDS, self._clear_cache).cancel)
         self._cached_diff = diff
-        self._cache_timer = asyncio.get_running_loop().call_later(CACHE_SECONDS, self._clear_cache)
+        self._cache_cleanup = cleanup
 
     def _clear_cache(self) -> None:
-        self._cached_diff = self._cache_timer = None
+        self._cached_diff = None
+        self._cache_cleanup.close()
 
 
 class _Unchanged(Rejected):

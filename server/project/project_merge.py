@@ -4,6 +4,7 @@ another (SPEC H21). Event loop's thread; logs are read on reader threads."""
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import AsyncExitStack
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -11,6 +12,7 @@ import apsw
 from msgspec import Struct
 from msgspec.structs import replace
 
+from ..budget import Reservation
 from ..errors import NotLeading, Rejected
 from ..model import Change, MergeSource, Mutation, MutationId, Outcome, PreparedChanges, ValidationError
 from ..sql.reads import consistent_read
@@ -84,9 +86,10 @@ async def _merge(
 ) -> MergeOutcome:
     result = MergeResult([], [])
     # Merges in both directions at once would each start from rows that the other one is about to change.
-    async with min(project, other, key=lambda each: each.id).history.merge_lock:
+    async with min(project, other, key=lambda each: each.id).history.merge_lock, AsyncExitStack() as stack:
+        memory = stack.enter_context(project.history.reserve_memory())
         source = MergeSource(other.id, other.epoch, other.version)
-        theirs = await _changes_since_base(project, other, source.version)
+        theirs = await _changes_since_base(project, other, source.version, memory)
         contract = project.contract
 
         async def changes(transaction: OpenTransaction) -> Callable[[], list[Change]]:
@@ -125,7 +128,7 @@ async def _merge(
     return MergeOutcome(written.outcome, source, written.changes, tuple(result.conflicts))
 
 
-async def _changes_since_base(project: Project, other: Project, end: int) -> list[Change]:
+async def _changes_since_base(project: Project, other: Project, end: int, memory: Reservation) -> list[Change]:
     """The changes made in `other`, up to version `end`, since both projects last had the same rows. Raises Rejected
     `unrelated`, `contract_changed`, `too_large` or `over_budget`."""
     if project.contract.hash != other.contract.hash:
@@ -134,8 +137,8 @@ async def _changes_since_base(project: Project, other: Project, end: int) -> lis
         )
     ours, theirs = [await each.readers.log(partial(commit_at, 1)) for each in (project, other)]
     start = _fork_point(project, other, ours.source, theirs.source)
-    last_merge = _last_merge(await project.readers.log(partial(find_merges, start[0], project.version)), other)
-    last_merge_back = _last_merge(await other.readers.log(partial(find_merges, start[1], end)), project)
+    last_merge = _last_merge(await project.readers.compare(partial(find_merges, start[0], project.version)), other)
+    last_merge_back = _last_merge(await other.readers.compare(partial(find_merges, start[1], end)), project)
     common = max(start[0], last_merge[0], last_merge_back[1])
     for change in await project.history.contract_changes():
         if change.version > common:
@@ -145,17 +148,19 @@ async def _changes_since_base(project: Project, other: Project, end: int) -> lis
     if (
         not last_merge_back[0] or last_merge[0] > last_merge_back[1]
     ):  # the last merge from the other project is the newest common state
-        return await other.readers.log(partial(_read_changes, max(last_merge[1], start[1]), end, ()))
+        return await other.readers.compare(partial(_read_changes, memory, max(last_merge[1], start[1]), end, ()))
     back = [
         inverse(change)
-        for change in await project.readers.log(partial(_read_changes, start[0], last_merge_back[1], ()))
+        for change in await project.readers.compare(partial(_read_changes, memory, start[0], last_merge_back[1], ()))
     ]
-    return await other.readers.log(partial(_read_changes, start[1], end, back))
+    return await other.readers.compare(partial(_read_changes, memory, start[1], end, back))
 
 
-def _read_changes(start: int, end: int, before: Sequence[Change], log: apsw.Connection) -> list[Change]:
+def _read_changes(
+    memory: Reservation, start: int, end: int, before: Sequence[Change], log: apsw.Connection
+) -> list[Change]:
     """The combined changes between two versions, appended to `before`. Reader thread."""
-    diff = VersionDiff(start).read(log, end)
+    diff = VersionDiff(start, memory).read(log, end)
     if diff.rewritten:
         raise _rewritten(diff.rewritten)
     changes = [change for change, _ in diff]

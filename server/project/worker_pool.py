@@ -18,7 +18,7 @@ from typing import Any, ParamSpec, TypeVar
 
 from msgspec import Struct
 
-from ..budget import ByteBudget
+from ..budget import ByteBudget, SharedSlots
 from ..config import Limits
 from ..pipeline.steps import Steps, Wait
 from .fairness import FairScheduler
@@ -256,6 +256,8 @@ class WorkerPool:
 MAX_PAST_SNAPSHOTS = 2
 #: Search indexes that are updated at the same time. The other reader threads stay free.
 MAX_INDEX_UPDATES = 4
+#: Projects that compare versions at the same time. This is Python code, so more threads would only slow the server.
+MAX_COMPARISONS = 2
 
 
 class Workers(Struct, frozen=True):
@@ -263,8 +265,9 @@ class Workers(Struct, frozen=True):
 
     `writes` executes all pipeline work: `batches` of mutations, limited by `slots`, and `appliers`, which apply entries
     from the cluster and run checkpoints. `reads` executes readers. `past_snapshot_limit` limits how many snapshots of
-    past versions are built at once, `index_updates` how many search indexes. `queries` runs SQL from clients.
-    `scheduler` divides the event loop between projects. `memory` and `disk` limit requests and responses in transit.
+    past versions are built at once, `index_updates` how many search indexes, `comparisons` how many diffs.
+    `queries` runs SQL from clients. `scheduler` divides the event loop between projects. `memory` and `disk` limit
+    requests and responses in transit.
     """
 
     writes: Executor
@@ -274,6 +277,7 @@ class Workers(Struct, frozen=True):
     slots: Slots
     past_snapshot_limit: asyncio.Semaphore
     index_updates: asyncio.Semaphore
+    comparisons: SharedSlots
     queries: QueryRunner
     scheduler: FairScheduler
     memory: ByteBudget
@@ -298,10 +302,13 @@ class Workers(Struct, frozen=True):
             WorkerPool(writes, APPLY_THREADS, min(core_threads, APPLY_THREADS)),
         )
         semaphores = asyncio.Semaphore(MAX_PAST_SNAPSHOTS), asyncio.Semaphore(MAX_INDEX_UPDATES)
+        comparisons = SharedSlots(MAX_COMPARISONS, 1)
         limits = limits or Limits()
         memory = ByteBudget("memory for requests and responses", limits.transit_memory, limits.transit_memory // 2)
         disk = ByteBudget("space for unread rows", limits.transit_disk, limits.transit_disk // 2)
-        return cls(writes, reads, *pools, Slots(replicating), *semaphores, queries, FairScheduler(), memory, disk)
+        return cls(
+            writes, reads, *pools, Slots(replicating), *semaphores, comparisons, queries, FairScheduler(), memory, disk
+        )
 
     async def run_on_pipeline_thread(self, function: Callable[..., T], *args: object) -> T:
         """Run a function on a pipeline thread. If the caller is cancelled, this raises CancelledError only after the

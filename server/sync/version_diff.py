@@ -11,6 +11,7 @@ from itertools import chain
 
 import apsw
 
+from ..budget import Reservation
 from ..errors import Rejected
 from ..model import Change, Commit, EncodedCommit, Key, Row
 from .apply_changes import same_value
@@ -21,9 +22,10 @@ from .wire_format import decode_commit
 #: Commits read at once, and their size in bytes.
 PAGE = 1000
 PAGE_BYTES = 4 << 20
-#: Maximum size of the rows kept in memory, and the estimated overhead per cell.
-MAX_BYTES = 128 << 20
+#: Maximum size of the rows kept in memory, and the estimated overhead per cell and per row.
+MAX_BYTES = 384 << 20
 OVERHEAD = 64
+ROW_OVERHEAD = 600
 #: Time limit for one answer in seconds.
 TIMEOUT_SECONDS = 30.0
 
@@ -31,7 +33,7 @@ TIMEOUT_SECONDS = 30.0
 class RowDiff:
     """One row between two versions. Cells missing from `old` and `new` are NULL or did not change."""
 
-    __slots__ = ("column_versions", "new", "version", "old", "is_complete", "inserted_bytes")
+    __slots__ = ("column_versions", "new", "version", "old", "is_complete")
 
     def __init__(self, existed: bool) -> None:
         self.old: Row | None = {} if existed else None
@@ -39,8 +41,6 @@ class RowDiff:
         #: Whether `old` is complete.
         self.is_complete = not existed
         self.version = 0
-        #: The size of the inserted values, which a deletion frees. Compacting a shared text replaces large rows.
-        self.inserted_bytes = 0
         #: The last version that wrote each property.
         self.column_versions: dict[str, int] = {}
 
@@ -53,16 +53,15 @@ class RowDiff:
             first = {column: old[column] for column in old.keys() - self.old.keys()}
             self.old |= first
             self.is_complete = change.op == "d"
-        size = 2 * _size(first)
+        size = _size(first) + _size(new)
         if change.op == "u":
             assert self.new is not None, "the row exists according to the log"
+            size -= _size({column: self.new[column] for column in new if column in self.new})
             self.new.update(new)
         else:
+            size -= _size(self.new or {})
             self.new = dict(new) if change.op == "i" else None
             self.column_versions.clear()
-            added = _size(new)
-            size += added - self.inserted_bytes
-            self.inserted_bytes = added - OVERHEAD * len(new)
         self.version = version
         self.column_versions |= dict.fromkeys(new, version)
         return size
@@ -75,16 +74,18 @@ class RowDiff:
 class VersionDiff:
     """The rows changed after version `start`, up to `end`. One thread at a time."""
 
-    def __init__(self, start: int) -> None:
+    def __init__(self, start: int, memory: Reservation) -> None:
+        """`memory` grows with the rows. The caller releases it."""
+        self._memory = memory
         self.start = self.end = start
         #: The first version whose schema steps rewrote rows, which the log does not describe. 0: none.
         self.rewritten = 0
         self._rows: dict[tuple[str, Key], RowDiff] = {}
-        self._size = 0
+        self._size = self._reserved = 0
         self._override: list[Change] | None = None
 
     def read(self, log: apsw.Connection, end: int) -> VersionDiff:
-        """Read commits up to a later version. Raises Damaged, and Rejected `too_large` or `over_budget`."""
+        """Read commits up to a later version. Raises Damaged, Unavailable, Rejected `too_large` or `over_budget`."""
         deadline = time.monotonic() + TIMEOUT_SECONDS
         while self.end < end:
             self.add(read_commits(log, self.end, min(PAGE, end - self.end), PAGE_BYTES))
@@ -97,8 +98,23 @@ class VersionDiff:
         for each in encoded:
             assert each.version == self.end + 1, "versions have no gaps"
             self._add_commit(decode_commit(each.json))
-            if self._size > MAX_BYTES:
-                raise Rejected("too_large", f"too much has changed since version {self.start} to compare")
+            self._reserve()
+
+    def _reserve(self) -> None:
+        if self._size > MAX_BYTES:
+            raise Rejected("too_large", f"too much has changed since version {self.start} to compare")
+        if self._size > self._reserved:
+            self._memory.add(self._size - self._reserved)
+            self._reserved = self._size
+
+    def collect(self, changes: Iterable[Change]) -> list[Change]:
+        """List changes from another source within the same limits. Raises Rejected `too_large`, Unavailable."""
+        collected = []
+        for change in changes:
+            self._size += ROW_OVERHEAD + _size(change.old or {}) + _size(change.new or {})
+            self._reserve()
+            collected.append(change)
+        return collected
 
     def _add_commit(self, commit: Commit) -> None:
         self.end = commit.version
@@ -110,6 +126,7 @@ class VersionDiff:
             # A renamed table may have had this name before, with other rows.
             if row is None or (self.rewritten and row.new is None and change.op != "i"):
                 row = self._rows[name] = RowDiff(change.op != "i")
+                self._size += ROW_OVERHEAD + sum(len(part) for part in change.key if isinstance(part, str | bytes))
             self._size += row.add(change, commit.version)
 
     def override(self, changes: Iterable[Change]) -> None:

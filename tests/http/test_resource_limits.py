@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import socket
+import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
@@ -194,6 +195,37 @@ def test_a_large_result_needs_a_share_of_the_memory(server: ServerThread, route:
         assert error(server.http.get(f"{address}/{route}")) == (503, "unavailable")
 
     assert len(server.http.get(f"{address}/{route}").content) > MIB
+
+
+def test_a_rollback_needs_a_share_of_the_memory(server: ServerThread) -> None:  # W765
+    project = server.project()
+    address = f"/v1/projects/{project}"
+    for change in (["i", "note", ["a"], {}], ["u", "note", ["a"], {"text": "x" * MIB}]):
+        server.http.post(f"{address}/mutations", json={"changes": [change]})
+
+    with Reservation(server.app.state.backend.catalog.memory, f"history of {project}") as others:
+        wait_for(lambda: _reserves(others, 32 * MIB + FREE_BYTES))
+        assert error(server.http.post(f"{address}/rollback", json={"to": 2})) == (503, "unavailable")
+
+    assert server.http.post(f"{address}/rollback", json={"to": 2}).json()["version"] == 4
+
+
+def test_comparisons_of_one_project_leave_threads_for_others(server: ServerThread) -> None:  # W766
+    busy = server.project()
+    other = server.project()
+    done = threading.Event()
+
+    async def compare_slowly() -> None:
+        async with server.app.state.backend.catalog.hold(busy) as project:
+            await asyncio.gather(*[project.readers.compare(lambda log: done.wait(TIMEOUT)) for _ in range(20)])
+
+    comparing = asyncio.run_coroutine_threadsafe(compare_slowly(), server.loop)
+    try:
+        assert server.http.get(f"/v1/projects/{other}/diff?from=1").status_code == 200
+        assert not comparing.done()
+    finally:
+        done.set()
+    comparing.result(TIMEOUT)
 
 
 def _reserves(reservation: Reservation, size: int) -> bool:

@@ -132,7 +132,7 @@ def test_a_diff_does_not_count_the_updates_that_were_replaced() -> None:  # Y741
     data: Row = {"data": bytes(100_000)}
     inserted = row.add(Change("i", UPDATES, ("n", "1"), data, None), 2)
     deleted = row.add(Change("d", UPDATES, ("n", "1"), None, data), 3)
-    assert inserted > 100_000 and 0 < inserted + deleted < 100
+    assert inserted > 100_000 and inserted + deleted == 0
 
 
 def test_pieces_are_found_in_an_entry_with_several_parts(ann: Client, tmp_path: Path) -> None:  # Y740, Y741
