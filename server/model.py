@@ -207,17 +207,22 @@ class Rejection(Struct, frozen=True):
     errors: tuple[ValidationError, ...] = ()
 
 
+SkippedRows = tuple[tuple[str, list[Any]], ...]
+
+
 class Outcome(Struct, frozen=True):
     """The final answer to a mutation.
 
     `version` is that of the new commit; for a no-op or a rejection, the version that the mutation was checked against.
     `results` are the results of its statements, if requested. They are not stored, so a retry does not return them.
+    `skipped` are the missing rows that it asked to skip: the table's name at `version`, and the key as on the wire.
     """
 
     kind: Literal["committed", "no_op", "rejected"]
     version: int
     rejection: Rejection | None = None
     results: tuple[Result, ...] | None = None
+    skipped: SkippedRows = ()
 
 
 CommitKind = Literal["edit", "sql", "call", "schema", "rollback", "merge", "import"]

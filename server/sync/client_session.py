@@ -69,7 +69,7 @@ class ClientSession:
         #: Pending answers. Each is sent only after the feed has reached its version.
         self._answers: deque[tuple[int, str]] = deque()
         #: The client's own commits that the feed has not sent yet. Each serves as the answer to its push.
-        self._own_commits: deque[tuple[int, MutationId]] = deque()
+        self._own_commits: deque[tuple[Outcome, MutationId]] = deque()
         self._signals: deque[str] = deque(maxlen=MAX_QUEUED_SIGNALS)
         #: The latest presence state, if it could not be shown yet.
         self._pending_presence: bytes | None = None
@@ -259,13 +259,11 @@ class ClientSession:
             self.goodbye(outcome)
         elif outcome.rejection is not None:
             self._answers.append((outcome.version, session_messages.rejected(id, outcome.version, outcome.rejection)))
-        elif outcome.kind == "no_op":
-            self._answers.append((outcome.version, session_messages.no_op(id, outcome.version)))
-        elif outcome.version <= max(seen, self._start) or self.state == "reset":
-            self._answers.append((outcome.version, session_messages.committed(id, outcome.version)))
+        elif outcome.kind == "no_op" or outcome.version <= max(seen, self._start) or self.state == "reset":
+            self._answers.append((outcome.version, session_messages.accepted(id, outcome)))
         else:
             if outcome.version > self.cursor:
-                self._own_commits.append((outcome.version, id))
+                self._own_commits.append((outcome, id))
             return False
         return True
 
@@ -288,7 +286,7 @@ class ClientSession:
         """
         self.state = "reset"
         self._outbox.append(session_messages.reset(gone.reason, snapshot))
-        self._answers.extend((0, session_messages.committed(id, version)) for version, id in self._own_commits)
+        self._answers.extend((0, session_messages.accepted(id, outcome)) for outcome, id in self._own_commits)
         self._own_commits.clear()
 
     def goodbye(self, problem: ShareliteError, retry_after: float | None = None) -> None:
@@ -352,7 +350,7 @@ class ClientSession:
     def _queue_frame(self, frame: FeedMessage) -> None:
         self._outbox.extend(frame.texts)
         self.cursor = frame.cursor
-        while self._own_commits and self._own_commits[0][0] <= self.cursor:
+        while self._own_commits and self._own_commits[0][0].version <= self.cursor:
             self._own_commits.popleft()
 
     def _end(self, code: str, message: str, retry_after: float | None = None) -> None:

@@ -24,7 +24,7 @@ import msgpack
 import msgspec
 from msgspec import Struct
 
-from ..model import Commit, EncodedCommit, MutationId, NamedVersion, Outcome, Rejection
+from ..model import Commit, EncodedCommit, MutationId, NamedVersion, Outcome, Rejection, SkippedRows
 
 FORMAT = 1
 #: Size of one part in bytes. Raft carries at most 1 MiB, including its own data.
@@ -36,6 +36,7 @@ EntryKind = Literal["commits", "part", "base", "publish", "published", "named_ve
 OUTCOME_KINDS: tuple[Literal["committed", "no_op", "rejected"], ...] = ("committed", "no_op", "rejected")
 
 _decode_rejection = msgspec.json.Decoder(Rejection).decode
+_decode_skipped = msgspec.json.Decoder(SkippedRows).decode
 
 
 class RecordedOutcome(Struct, frozen=True, gc=False):
@@ -125,9 +126,7 @@ def encode(entry: LogEntry) -> list[LogRecord]:
                 recorded.id.counter,
                 recorded.user,
                 recorded.body_hash,
-                OUTCOME_KINDS.index(recorded.outcome.kind),
-                recorded.outcome.version,
-                None if recorded.outcome.rejection is None else msgspec.json.encode(recorded.outcome.rejection),
+                *encode_outcome(recorded.outcome),
             ]
             for recorded in entry.outcomes
         ]
@@ -158,12 +157,25 @@ def decode(body: bytes) -> LogEntry:
         return LogEntry(seq, base, at, kind=kind, named_version=NamedVersion(*members[0]))
     commits = tuple([EncodedCommit(base + 1 + number, text) for number, text in enumerate(members[0])])
     outcomes = []
-    for client, counter, user, body_hash, result, version, rejection in members[1]:
-        outcome = Outcome(OUTCOME_KINDS[result], version, None if rejection is None else _decode_rejection(rejection))
-        outcomes.append(RecordedOutcome(MutationId(client.hex(), counter), user, body_hash, outcome))
+    for client, counter, user, body_hash, *outcome in members[1]:
+        outcomes.append(RecordedOutcome(MutationId(client.hex(), counter), user, body_hash, decode_outcome(*outcome)))
     values, pieces = members[2:] or ((), ())
     long_values = tuple(map(LongValue._make, values))
     return LogEntry(seq, base, at, commits, tuple(outcomes), kind, long_values=long_values, pieces=tuple(pieces))
+
+
+def encode_outcome(outcome: Outcome) -> tuple[int, int, bytes | None]:
+    """The kind, the version, and the rejection or the skipped rows as JSON."""
+    details = outcome.rejection or outcome.skipped
+    return OUTCOME_KINDS.index(outcome.kind), outcome.version, msgspec.json.encode(details) if details else None
+
+
+def decode_outcome(kind: int, version: int, details: bytes | None) -> Outcome:
+    if details is None:
+        return Outcome(OUTCOME_KINDS[kind], version)
+    if OUTCOME_KINDS[kind] == "rejected":
+        return Outcome("rejected", version, _decode_rejection(details))
+    return Outcome(OUTCOME_KINDS[kind], version, skipped=_decode_skipped(details))
 
 
 def join(parts: Sequence[bytes]) -> bytes:

@@ -13,12 +13,21 @@ from functools import partial
 from typing import Any, NamedTuple, cast
 
 import apsw
-import msgspec
 
 from ..errors import Damaged
-from ..model import Base, EncodedCommit, MutationId, NamedVersion, Outcome, Rejection
+from ..model import Base, EncodedCommit, MutationId, NamedVersion, Outcome
 from . import digests, named_versions
-from .log_entry import OUTCOME_KINDS, LogEntry, LogRecord, Published, decode, entry_time, join, part_count
+from .log_entry import (
+    LogEntry,
+    LogRecord,
+    Published,
+    decode,
+    decode_outcome,
+    encode_outcome,
+    entry_time,
+    join,
+    part_count,
+)
 from .long_values import LongValueReader, piece_hash, reference
 from .sqlite_transaction import transaction
 from .wire_format import decode_commit
@@ -32,7 +41,7 @@ CREATE INDEX IF NOT EXISTS entries_version ON entries(version) WHERE version IS 
 CREATE INDEX IF NOT EXISTS entries_published ON entries(seq) WHERE kind='published';
 CREATE TABLE IF NOT EXISTS outcomes(
   client TEXT NOT NULL, counter INTEGER NOT NULL, body_hash BLOB NOT NULL, kind INTEGER NOT NULL,
-  version INTEGER NOT NULL, rejection BLOB, at INTEGER NOT NULL, PRIMARY KEY(client, counter)) WITHOUT ROWID, STRICT;
+  version INTEGER NOT NULL, details BLOB, at INTEGER NOT NULL, PRIMARY KEY(client, counter)) WITHOUT ROWID, STRICT;
 CREATE INDEX IF NOT EXISTS outcomes_at ON outcomes(at);
 CREATE TABLE IF NOT EXISTS contracts(hash TEXT PRIMARY KEY, version INTEGER NOT NULL, document TEXT NOT NULL) STRICT;
 CREATE TABLE IF NOT EXISTS clients(
@@ -40,7 +49,7 @@ CREATE TABLE IF NOT EXISTS clients(
 CREATE TABLE IF NOT EXISTS pieces(hash BLOB PRIMARY KEY, reference INTEGER NOT NULL) WITHOUT ROWID, STRICT;
 """
 ADD_ENTRY = "INSERT INTO entries(seq, kind, version, digest, body) VALUES(?,?,?,?,?)"
-ADD_OUTCOME = "INSERT INTO outcomes(client, counter, body_hash, kind, version, rejection, at) VALUES(?,?,?,?,?,?,?)"
+ADD_OUTCOME = "INSERT INTO outcomes(client, counter, body_hash, kind, version, details, at) VALUES(?,?,?,?,?,?,?)"
 SET_CLIENT = (
     "INSERT INTO clients(client, user, counter, at) VALUES(?,?,?,?) "
     "ON CONFLICT(client) DO UPDATE SET counter=excluded.counter, at=excluded.at"
@@ -58,7 +67,7 @@ LAST_ENTRY = "SELECT seq, digest FROM entries ORDER BY seq DESC LIMIT 1"
 LAST_VERSION = "SELECT version FROM entries WHERE version IS NOT NULL ORDER BY seq DESC LIMIT 1"
 LAST_COMPLETE_ENTRY = "SELECT seq, version, digest FROM entries WHERE version IS NOT NULL ORDER BY seq DESC LIMIT 1"
 FIND_CONTRACT = "SELECT document FROM contracts WHERE hash=?"
-FIND_OUTCOME = "SELECT body_hash, kind, version, rejection FROM outcomes WHERE client=? AND counter=?"
+FIND_OUTCOME = "SELECT body_hash, kind, version, details FROM outcomes WHERE client=? AND counter=?"
 FIND_PIECE = "SELECT reference FROM pieces WHERE hash=?"
 FIND_CLIENT = "SELECT user, counter FROM clients WHERE client=?"
 ENTRIES_AFTER = "SELECT seq, kind, version, digest, body FROM entries WHERE seq>? ORDER BY seq"
@@ -89,8 +98,6 @@ CHAIN_RANGE = "SELECT seq, digest, body FROM entries WHERE seq>=? AND seq<=? ORD
 OUTCOME_RETENTION_MS = 30 * 24 * 3600 * 1000
 PRUNE_INTERVAL = 4096
 BASE = "SELECT body FROM entries WHERE seq=1 AND kind='base'"
-
-_decode_rejection = msgspec.json.Decoder(Rejection).decode
 
 
 class EntryLost(Damaged):
@@ -228,10 +235,7 @@ class ProjectLog:
         clients = {}
         for recorded in entry.outcomes:
             (client, counter) = recorded.id
-            outcome = recorded.outcome
-            rejection = None if outcome.rejection is None else msgspec.json.encode(outcome.rejection)
-            kind = OUTCOME_KINDS.index(outcome.kind)
-            outcomes.append((client, counter, recorded.body_hash, kind, outcome.version, rejection, at))
+            outcomes.append((client, counter, recorded.body_hash, *encode_outcome(recorded.outcome), at))
             clients[client] = (client, recorded.user, counter, at)
         if outcomes:
             self._connection.executemany(ADD_OUTCOME, outcomes)
@@ -266,11 +270,7 @@ class ProjectLog:
 
     def outcome(self, id: MutationId) -> StoredOutcome | None:
         row = self._connection.execute(FIND_OUTCOME, id).fetchone()
-        if row is None:
-            return None
-        return StoredOutcome(
-            row[0], Outcome(OUTCOME_KINDS[row[1]], row[2], None if row[3] is None else _decode_rejection(row[3]))
-        )
+        return None if row is None else StoredOutcome(row[0], decode_outcome(*row[1:]))
 
     def client(self, client: str) -> tuple[str, int] | None:
         """Return the user that a client id belongs to, and its last counter. None if the client is unknown."""

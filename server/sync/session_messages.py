@@ -11,7 +11,7 @@ import msgspec
 from msgspec import Meta, Raw, Struct
 
 from ..errors import BadRequest
-from ..model import MutationId, Rejection
+from ..model import MutationId, Outcome, Rejection
 
 PROTOCOL = 1
 #: How most JSON libraries begin a push. Detecting it avoids parsing this most frequent message twice.
@@ -141,13 +141,10 @@ def rejected(id: MutationId, version: int, rejection: Rejection, retry_after: fl
     return encode(message if retry_after is None else {**message, "retry_after": retry_after})
 
 
-def no_op(id: MutationId, version: int) -> str:
-    return encode({"type": "no_op", "id": id, "version": version})
-
-
-def committed(id: MutationId, version: int) -> str:
-    """Answer a push whose commit the feed does not send: it has passed the commit, or was reset."""
-    return encode({"type": "committed", "id": id, "version": version})
+def accepted(id: MutationId, outcome: Outcome) -> str:
+    """Answer a push without a commit, or whose commit the feed does not send: it has passed it, or was reset."""
+    skipped = {"skipped": outcome.skipped} if outcome.skipped else {}
+    return encode({"type": outcome.kind, "id": id, "version": outcome.version, **skipped})
 
 
 def rights(role: str, edits: tuple[str, ...]) -> str:

@@ -99,7 +99,7 @@ export function decodeCommit(json: unknown): ServerCommit {
   return commit;
 }
 
-function skippedOf(json: unknown): [string, Key][] {
+export function skippedOf(json: unknown): [string, Key][] {
   if (!Array.isArray(json)) throw new WireError('`skipped` must be a list');
   return json.map((item: unknown) => {
     if (!Array.isArray(item) || typeof item[0] !== 'string') throw new WireError('`skipped` must contain rows');

@@ -29,7 +29,7 @@ import { changedPaths } from '../paths/build-paths.js';
 import type { DescribeChange } from '../reactive/reactive.js';
 import { Subscriptions, type PathCallback, type QueryCallback, type RowsCallback } from '../reactive/subscriptions.js';
 import type { Link } from '../sync/link.js';
-import type { Identity } from '../sync/server-messages.js';
+import type { Accepted, Answer, Identity } from '../sync/server-messages.js';
 import type { Outbox, StoredPush } from '../sync/outbox.js';
 import type { Platform } from '../sync/platform.js';
 import { mustFit } from '../sync/text.js';
@@ -333,35 +333,41 @@ export class LiveStore implements Store {
 
   private own(commit: ServerCommit, id: Sent['id']): void {
     this.onOwn.emit(commit);
-    const rows = (commit.skipped ?? []).map(
-      ([table, key]) => [tableSince(this.loaded.contract, table, commit.v), key] as const,
-    );
-    const skipped = rows.flatMap(([table, key]) => changedPaths(this.loaded.contract, [['d', table, key, null, {}]]));
-    const push = this.outbox.answer({
-      kind: 'committed',
-      id,
-      version: commit.v,
-      ...(skipped.length === 0 ? {} : { skipped }),
-    });
-    if (push === undefined || push.undo || rows.length === 0) return;
-    const gone = new Set(rows.map(([table, key]) => table + keyText(key)));
-    this.rejected.skipped(mutationOf(push.body), id, (table, key) => gone.has(table + keyText(key)));
+    this.accept({ kind: 'committed', id, version: commit.v, skipped: commit.skipped ?? [] });
   }
 
-  answered(outcome: Outcome): void {
-    // A subscriber may have closed the store before this action was due. Other windows report their own rejections.
-    if (this.closed || (outcome.kind === 'rejected' && this.outbox.isElsewhere(outcome.id))) return;
-    if (outcome.kind !== 'rejected' && outcome.version > this.loaded.core.version)
-      return this.since(outcome.version, () => this.answered(outcome));
-    if (outcome.kind === 'rejected')
-      outcome.rejection.errors = withPaths(this.loaded.contract, outcome.rejection.errors);
+  /** Resolves a mutation and lists its skipped updates. Returns false if it was answered before. */
+  private accept({ skipped, ...outcome }: Accepted): boolean {
+    const { contract } = this.loaded;
+    const rows = skipped.map(([table, key]) => [tableSince(contract, table, outcome.version), key] as const);
+    const paths = rows.flatMap(([table, key]) => changedPaths(contract, [['d', table, key, null, {}]]));
+    const push = this.outbox.answer(paths.length === 0 ? outcome : { ...outcome, skipped: paths });
+    if (push !== undefined && !push.undo && rows.length > 0) {
+      const gone = new Set(rows.map(([table, key]) => table + keyText(key)));
+      this.rejected.skipped(mutationOf(push.body), outcome.id, (table, key) => gone.has(table + keyText(key)));
+    }
+    return push !== undefined;
+  }
+
+  answered(answer: Answer): void {
+    // A subscriber may have closed the store before this action was due.
+    if (this.closed) return;
+    if (answer.kind === 'rejected') return this.reject(answer);
+    if (answer.version > this.loaded.core.version) return this.since(answer.version, () => this.answered(answer));
+    if (!this.accept(answer) || this.closed) return;
+    this.rebased(this.loaded.core.receive([], [answer.id]), () => ({ origin: 'rebase' }));
+    this.onStatus.emit(this.status);
+  }
+
+  private reject(outcome: RejectedOutcome): void {
+    // Other windows report their own rejections.
+    if (this.outbox.isElsewhere(outcome.id)) return;
+    outcome.rejection.errors = withPaths(this.loaded.contract, outcome.rejection.errors);
     const push = this.outbox.answer(outcome);
     if (push === undefined) return;
     this.rebased(this.loaded.core.receive([], [outcome.id]), () => ({ origin: 'rebase' }));
-    if (!push.undo && outcome.kind === 'rejected')
-      this.rejected.add(mutationOf(push.body), outcome.rejection, idOf(outcome.id));
-    if (!push.undo && outcome.kind !== 'rejected') this.checkSkipped(push.body, outcome.id);
-    if (outcome.kind === 'rejected') this.onRejected.emit(outcome);
+    if (!push.undo) this.rejected.add(mutationOf(push.body), outcome.rejection, idOf(outcome.id));
+    this.onRejected.emit(outcome);
     this.onStatus.emit(this.status);
   }
 
@@ -412,12 +418,6 @@ export class LiveStore implements Store {
     const due = this.waiting.filter(({ version }) => version <= this.loaded.core.version);
     this.waiting = this.waiting.filter((one) => !due.includes(one));
     for (const { act } of due) act();
-  }
-
-  /** An answer outside the changefeed does not say which rows were skipped. */
-  private checkSkipped(push: string, id: Sent['id']): void {
-    if (this.closed || !push.includes('"missing":"skip"')) return;
-    this.rejected.skipped(mutationOf(push), id, (table, key) => this.loaded.core.row(table, key) === undefined);
   }
 
   notify({ touched }: Pick<RebaseResult, 'touched'>, about: DescribeChange): void {

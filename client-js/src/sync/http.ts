@@ -2,8 +2,9 @@
  * HTTP requests: find or create the project, load its file, and send mutations that are too large for the websocket.
  */
 import type { OpenOptions } from '../api.js';
+import { skippedOf } from '../capture/wire.js';
 import { StoreError } from '../errors.js';
-import { identity, readRejection, type Identity } from './server-messages.js';
+import { identity, readRejection, type Accepted, type Identity } from './server-messages.js';
 import type { Fetch } from './platform.js';
 import type { Servers } from './servers.js';
 
@@ -53,9 +54,10 @@ export class Http {
   /**
    * Sends an encoded mutation unchanged, in a request of its own. Rejects with StoreError if the server rejects it.
    */
-  async mutate(project: string, push: string): Promise<{ version: number; changed: boolean }> {
+  async mutate(project: string, push: string): Promise<Omit<Accepted, 'id'>> {
     const result = await this.request('POST', `/projects/${encodeURIComponent(project)}/mutations`, json, push);
-    return { version: Number(result.version), changed: result.changed !== false };
+    const kind = result.changed === false ? 'no_op' : 'committed';
+    return { kind, version: Number(result.version), skipped: skippedOf(result.skipped ?? []) };
   }
 
   private async byName(name: string): Promise<string | undefined> {

@@ -4,14 +4,21 @@
  * It does not interpret rows. Messages go to `Hooks`. If a hook throws, or a message contradicts earlier ones, the
  * local rows do not match the server's, and `reload` is called.
  */
-import type { Connection, Outcome, Sender, Status, Tree } from '../api.js';
+import type { Connection, Sender, Status, Tree } from '../api.js';
 import type { ServerCommit } from '../core/core-types.js';
 import { StoreError, report } from '../errors.js';
 import { Alarms } from './alarms.js';
 import { Backoff } from './backoff.js';
 import { IncomingFeed } from './feed.js';
 import type { Http, Token } from './http.js';
-import { readMessage, type FromServer, type Limits, type Welcome, type Identity } from './server-messages.js';
+import {
+  readMessage,
+  type Answer,
+  type FromServer,
+  type Limits,
+  type Welcome,
+  type Identity,
+} from './server-messages.js';
 import type { Outbox } from './outbox.js';
 import type { Platform, Socket } from './platform.js';
 import type { Servers } from './servers.js';
@@ -28,7 +35,7 @@ export interface LinkHooks {
   /** `digest`: digest of the server's log after these commits. `text`: the message that contained them. */
   commits(commits: ServerCommit[], digest: string, text: string): void;
   /** An answer outside the changefeed. It may be for a commit that the feed has passed or cannot deliver. */
-  answered(outcome: Outcome): void;
+  answered(answer: Answer): void;
   presence(peers: Record<string, Tree>, users: Record<string, Sender>): void;
   signal(topic: string, data: unknown, from: string, by: Sender): void;
   state(connection: Connection, problem: Status['error']): void;
@@ -88,7 +95,7 @@ export class Link {
         return link.welcomed;
       },
       send: (text: string) => this.send(text),
-      answered: (outcome: Outcome) => hooks.answered(outcome),
+      answered: (answer: Answer) => hooks.answered(answer),
       cursor: () => hooks.position().cursor,
     };
     this.sender = new PushSender(outbox, wire, http, place.project, this.alarms, this.backoff);
@@ -193,9 +200,8 @@ export class Link {
         const assembled = this.incoming!.part(message);
         return assembled && this.commits(assembled.commits, message.digest, assembled.text);
       }
-      case 'committed':
-      case 'no_op':
-        return this.sender.answered({ kind: message.type, id: message.id, version: message.version });
+      case 'accepted':
+        return this.sender.answered(message.answer);
       case 'rejected':
         return this.sender.rejected(message);
       case 'reset':

@@ -1,12 +1,12 @@
 /**
  * Sends mutations in order of their counters, up to the server's limit of unanswered ones. Large mutations use POST.
  */
-import type { MutationId, Outcome, Rejection } from '../api.js';
+import type { MutationId, Rejection } from '../api.js';
 import { StoreError, report } from '../errors.js';
 import type { Alarms } from './alarms.js';
 import type { Backoff } from './backoff.js';
 import type { Http } from './http.js';
-import { DEFAULT_LIMITS, type FromServer, type Limits } from './server-messages.js';
+import { DEFAULT_LIMITS, type Answer, type FromServer, type Limits } from './server-messages.js';
 import type { Outbox } from './outbox.js';
 
 /** Errors after which nothing was recorded. The same bytes are sent again a little later. */
@@ -25,7 +25,7 @@ export interface Wire {
   /** Returns whether the message could be sent. */
   send(text: string): boolean;
   /** An answer outside the changefeed. */
-  answered(outcome: Outcome): void;
+  answered(answer: Answer): void;
   cursor(): number;
 }
 
@@ -65,8 +65,8 @@ export class PushSender {
     }
   }
 
-  answered(outcome: Outcome): void {
-    this.wire.answered(outcome);
+  answered(answer: Answer): void {
+    this.wire.answered(answer);
     this.progressed();
   }
 
@@ -96,8 +96,7 @@ export class PushSender {
     this.posted = id;
     this.outbox.markSent(id);
     try {
-      const { version, changed } = await this.http.mutate(this.project, text);
-      this.wire.answered({ kind: changed ? 'committed' : 'no_op', id, version });
+      this.wire.answered({ id, ...(await this.http.mutate(this.project, text)) });
     } catch (error) {
       const answer = error instanceof StoreError ? error : undefined;
       // For example, the token function has failed.

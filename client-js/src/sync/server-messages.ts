@@ -2,9 +2,9 @@
  * Parses and validates messages of the server. Throws WireError if a message does not have the expected format; the
  * store then reloads the project instead of showing rows that it cannot trust.
  */
-import type { ValidationError, MutationId, Rejection, Sender, Status, Tree } from '../api.js';
-import { decodeCommit, isMutationId, isObject, WireError } from '../capture/wire.js';
-import type { ServerCommit } from '../core/core-types.js';
+import type { ValidationError, MutationId, Outcome, Rejection, Sender, Status, Tree } from '../api.js';
+import { decodeCommit, isMutationId, isObject, skippedOf, WireError } from '../capture/wire.js';
+import type { Key, ServerCommit } from '../core/core-types.js';
 
 type Json = Record<string, unknown>;
 
@@ -39,13 +39,24 @@ export interface Part {
   digest: string;
 }
 
+/** A mutation was committed or changed nothing. `skipped`: its missing rows, by the table names at `version`. */
+export interface Accepted {
+  kind: 'committed' | 'no_op';
+  id: MutationId;
+  version: number;
+  skipped: [table: string, key: Key][];
+}
+
+/** The server's answer to a mutation. */
+export type Answer = Accepted | Extract<Outcome, { kind: 'rejected' }>;
+
 export type FromServer =
   | Welcome
   | { type: 'rights'; who: Identity }
   | Part
   | { type: 'commits'; commits: ServerCommit[]; digest: string }
   | { type: 'rejected'; id: MutationId; version: number; rejection: Rejection; retryAfter: number }
-  | { type: 'committed' | 'no_op'; id: MutationId; version: number }
+  | { type: 'accepted'; answer: Accepted }
   | { type: 'reset'; reason: string }
   | { type: 'presence'; peers: Record<string, Tree>; users: Record<string, Sender> }
   | { type: 'signal'; from: string; by: Sender; topic: string; data: unknown }
@@ -94,8 +105,8 @@ const READERS: Record<string, (json: Json) => FromServer> = {
     rejection: readRejection(json),
     retryAfter: retryAfter(json),
   }),
-  committed: (json) => ({ type: 'committed', id: mutationId(json), version: integer(json, 'version') }),
-  no_op: (json) => ({ type: 'no_op', id: mutationId(json), version: integer(json, 'version') }),
+  committed: (json) => accepted('committed', json),
+  no_op: (json) => accepted('no_op', json),
   reset: (json) => ({ type: 'reset', reason: String(json.reason ?? 'no reason given') }),
   presence: (json) => ({
     type: 'presence',
@@ -117,6 +128,11 @@ const READERS: Record<string, (json: Json) => FromServer> = {
   }),
   pong: () => ({ type: 'pong' }),
 };
+
+function accepted(kind: Accepted['kind'], json: Json): FromServer {
+  const skipped = skippedOf(json.skipped ?? []);
+  return { type: 'accepted', answer: { kind, id: mutationId(json), version: integer(json, 'version'), skipped } };
+}
 
 function commitsOf(json: Json): { commits: ServerCommit[]; digest: string } {
   return {

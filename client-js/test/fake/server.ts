@@ -47,7 +47,7 @@ export class FakeServer {
   private readonly log: Record<string, Json>[] = [];
   /** The highest counter of each client. */
   private readonly counters = new Map<string, number>();
-  private readonly outcomes = new Map<string, { version: number; code?: string }>();
+  private readonly outcomes = new Map<string, { version: number; code?: string; skipped?: unknown[] }>();
   private readonly peers = new Set<Peer>();
   private readonly heldResponses: (() => void)[] = [];
 
@@ -223,7 +223,7 @@ export class FakeServer {
       if (!['unavailable', 'out_of_order', 'foreign_client'].includes(code)) this.record(id, { version, code });
       return { type: 'rejected', id, version, code, message: `rejected: ${code}`, errors: this.errors };
     }
-    if (recorded !== undefined) return { type: this.hasCommit(id) ? 'committed' : 'no_op', id, version };
+    if (recorded !== undefined) return { type: this.hasCommit(id) ? 'committed' : 'no_op', id, ...recorded };
     const counter = this.counters.get(id[0]) ?? 0;
     if (id[1] <= counter) return this.reject(id, 'expired_id');
     if (id[1] > Math.max(counter, push.acked as number) + 1)
@@ -247,6 +247,7 @@ export class FakeServer {
     const operations = ((push.changes ?? []) as Json[]).map((change) => operationOf(change as Json[]));
     const missing =
       push.missing === 'skip' ? operations.filter((operation) => operation[0] === 'u' && !this.readRow(operation)) : [];
+    const skipped = missing.map(([, table, key]) => [table, key]);
     try {
       if (!((push.expect ?? []) as Json[][]).every((item) => this.isMet(item))) return this.reject(id, 'conflict');
       this.applyAndCommit(
@@ -254,15 +255,15 @@ export class FakeServer {
         {
           id,
           by: 'ben',
-          ...(missing.length === 0 ? {} : { skipped: missing.map(([, table, key]) => [table, key]) }),
+          ...(missing.length === 0 ? {} : { skipped }),
           ...(push.tag === undefined ? {} : { tag: push.tag as string }),
         },
       );
     } catch (error) {
       return this.reject(id, 'invalid', String(error));
     }
-    this.record(id, { version: this.version });
-    return this.version === before ? { type: 'no_op', id, version: before } : undefined;
+    this.record(id, { version: this.version, skipped });
+    return this.version === before ? { type: 'no_op', id, version: before, skipped } : undefined;
   }
 
   private reject(id: MutationId, code: string, message = code): object {
@@ -270,7 +271,7 @@ export class FakeServer {
     return { type: 'rejected', id, version: this.version, code, message, errors: [] };
   }
 
-  private record(id: MutationId, outcome: { version: number; code?: string }): void {
+  private record(id: MutationId, outcome: { version: number; code?: string; skipped?: unknown[] }): void {
     this.outcomes.set(String(id), outcome);
     this.counters.set(id[0], Math.max(id[1], this.counters.get(id[0]) ?? 0));
   }

@@ -294,7 +294,7 @@ async def push_mutation(request: Request) -> Response:
     extra = {"mutation": name, "project": record.id, "user": identity.user, "version": outcome.version}
     logger.info("mutation %s", result, extra=extra)
     if outcome.rejection is None:
-        return json_response(PushResult(outcome.version, changed=outcome.kind == "committed"))
+        return json_response(PushResult(outcome.version, outcome.kind == "committed", outcome.skipped))
     rejection = outcome.rejection
     return error_responses.plain(rejection.code, rejection.message, rejection.errors, version=outcome.version)
 

@@ -7,6 +7,7 @@ from typing import Annotated, Any, Literal
 
 from msgspec import UNSET, Meta, Struct, UnsetType
 
+from ...model import SkippedRows
 from ...sql.sql_requests import Level
 from ...sync.row_history import CommitSummary
 from .request_body import NonNegative, Version
@@ -104,10 +105,12 @@ class CommitPage(Struct):
 
 
 class PushResult(Struct, omit_defaults=True):
-    """`version`: of the commit. If the mutation was a no-op, `changed` is false."""
+    """`version`: of the commit. If the mutation was a no-op, `changed` is false. `skipped`: table and key of the
+    missing rows that it asked to skip."""
 
     version: int
     changed: bool = True
+    skipped: SkippedRows = ()
 
 
 class TransactionResult(Struct):
