@@ -94,6 +94,7 @@ def commit_from_json(raw: dict[str, Any], cursor: str | None = None) -> Commit:
         skipped=tuple([(table, tuple(map(decode_value, key))) for table, key in raw.get("skipped", ())]),
         contract=raw.get("contract"),
         contract_hash=raw.get("contract_hash"),
+        contract_number=raw.get("contract_number", 0),
         steps=tuple(raw.get("steps", ())),
         names=NameChanges(**raw.get("names", {})),
         base=_base(raw["base"]) if "base" in raw else None,

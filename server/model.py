@@ -260,10 +260,16 @@ class NameChanges(Struct, frozen=True, omit_defaults=True):
 
     None: the later contract has nothing that had this name before; it was dropped, or the name is new. `columns` is by
     earlier table name, and includes the paths of objects.
+
+    The rest is for clients, which do not keep earlier contracts; both are by earlier table name. `rekeyed`: tables in
+    which an earlier key no longer identifies a row. `filled`: the wire values, by later column name, that the upgrade
+    stored in new columns and in place of a NULL that stood for a changed default.
     """
 
     tables: dict[str, str | None] = {}
     columns: dict[str, dict[str, str | None]] = {}
+    rekeyed: list[str] = []
+    filled: dict[str, dict[str, Any]] = {}
 
     def table(self, name: str) -> str | None:
         return self.tables.get(name, name)
@@ -298,6 +304,8 @@ class Commit(Struct, frozen=True):
     skipped: tuple[tuple[str, Key], ...] = ()
     contract: dict[str, Any] | None = None
     contract_hash: str | None = None
+    #: For `schema`: the version of the named contract, or 0.
+    contract_number: int = 0
     steps: tuple[str, ...] = ()
     names: NameChanges = NameChanges()
     base: Base | None = None

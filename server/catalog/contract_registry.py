@@ -8,6 +8,7 @@ import logging
 import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager
+from dataclasses import replace
 from typing import Any
 
 import apsw
@@ -120,6 +121,7 @@ class ContractRegistry:
             raise NotLeading
         contract = await self._parse(name, document)
         record = self._next_version(contract, by) if dry_run else await self._store(contract, by)
+        contract = replace(contract, number=record.version)
         found = [project for project in self._projects.ready() if project.contract == name]
         return record, [await self._upgrade(project, contract, by, dry_run, lose_data) for project in found]
 
@@ -144,10 +146,8 @@ class ContractRegistry:
         return ProjectUpgrade(record, report)
 
     def _before(self, contract: Contract) -> list[tuple[str, dict[str, Any]]]:
-        """Hash and document of the versions that precede the newest or next version of a contract."""
-        versions = self._versions.get(contract.name, [])
-        if versions and versions[-1].hash == contract.hash:
-            versions = versions[:-1]
+        """Hash and document of the versions that precede a contract."""
+        versions = self._versions.get(contract.name, [])[: contract.number - 1]
         return [(record.hash, record.document) for record in versions]
 
     def _next_version(self, contract: Contract, by: str) -> ContractRecord:
@@ -158,15 +158,18 @@ class ContractRegistry:
         now = time.time_ns() // 1_000_000
         return ContractRecord(contract.name, len(versions) + 1, contract.hash, contract.document, now, by)
 
+    def may_be_behind(self, project: Project, name: str) -> bool:
+        """Whether a project may have an earlier version of a contract, which can be identical to the newest one."""
+        newest = self.get(name)
+        return [each for each in self._versions[name] if each.hash == project.contract.hash] != [newest]
+
     async def upgrade_to_newest(self, project: Project, record: ProjectRecord) -> None:
         """Upgrade an open project to the newest version of its contract, if no values are lost and its rows are valid.
         Otherwise log a warning."""
-        if record.contract is None or not self._is_leader():
+        if record.contract is None or not self._is_leader() or not self.may_be_behind(project, record.contract):
             return
         newest = self.get(record.contract)
-        if newest.hash == project.contract.hash:
-            return
-        contract = await asyncio.to_thread(Contract.parse, newest.document, newest.name)
+        contract = await asyncio.to_thread(Contract.parse, newest.document, newest.name, newest.version)
         try:
             await project.upgrade(contract, "contract", versions=self._before(contract))
         except (Rejected, NotProcessed) as problem:

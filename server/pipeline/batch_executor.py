@@ -23,6 +23,7 @@ from ..model import (
     Mutation,
     Outcome,
     PreparedChanges,
+    Rejection,
     Sql,
 )
 from ..schema.contract import Contract
@@ -46,6 +47,12 @@ SCAN_COMMITS = 1000
 SCAN_BYTES = 8 << 20
 #: Number of older contracts whose edits can be translated without reading the contract again.
 MAX_CACHED_TRANSLATORS = 32
+#: The names in such an edit may mean other tables and properties here.
+UNKNOWN_CONTRACT = Rejection(
+    "contract_changed",
+    "the edit was made for a contract that is not in the log of this project, which may have been restored or forked; "
+    "check the edit and send it again for the current contract",
+)
 
 #: Given an older contract document, the current one and the changes in between, returns a function that translates
 #: edits made under the older contract.
@@ -179,16 +186,20 @@ class BatchExecutor:
         at = _first_change_after(mutation.contract, changes, contract.hash)
         if at == len(changes):
             return msgspec.structs.replace(mutation, contract=None)
-        if at is None or not isinstance(mutation.body, Edit):
+        if not isinstance(mutation.body, Edit) or (at is None and "@" not in mutation.contract):
             return mutation
+        if at is None:
+            return msgspec.structs.replace(mutation, rejection=UNKNOWN_CONTRACT)
         if at not in self._translators:
             document = self.log.contract(changes[at].former)
             if len(self._translators) >= MAX_CACHED_TRANSLATORS:
                 self._translators.clear()
             self._translators[at] = None if document is None else self._translations(document, contract, changes[at:])
         translate = self._translators[at]
+        if translate is None:
+            return msgspec.structs.replace(mutation, rejection=UNKNOWN_CONTRACT)
         try:
-            return mutation if translate is None else msgspec.structs.replace(mutation, body=translate(mutation.body))
+            return msgspec.structs.replace(mutation, body=translate(mutation.body))
         except Rejected as rejected:
             return msgspec.structs.replace(mutation, rejection=under_older_contract(rejected.rejection()))
 

@@ -213,6 +213,7 @@ class WritePipeline:
         commit = Commit(
             self._log.position.version + 1, at, by, "schema", tuple(first),  # type: ignore[arg-type]
             contract=change.document, contract_hash=change.contract.hash, steps=change.steps, names=change.names,
+            contract_number=change.contract.number,
         )  # fmt: skip
         prepared = self._executor.prepare_entry(at, (commit,), change.contract)
         self._commit(prepared)

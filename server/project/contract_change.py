@@ -17,10 +17,12 @@ from ..schema.contract import Contract
 from ..schema.contract_column import describe_value
 from ..schema.contract_errors import Schema
 from ..schema.contract_upgrade import plan, summary
+from ..schema.edit_translation import with_row_changes
 from ..schema.renames import match_names
 from ..schema.upgrade_losses import Loss
+from ..sync.apply_changes import contract_number
 from ..sync.wire_format import encode_key
-from .sql_definitions import check_triggers, derive_contract
+from .sql_definitions import check_triggers, derive_contract, is_rebuild
 from .worker_pool import Workers, uncancelled
 
 if TYPE_CHECKING:
@@ -62,9 +64,18 @@ async def upgrade_contract(
             contract = await derive_contract(workers.queries, project.id, project.contract, target)
         else:
             contract = target
-        if contract.hash == project.contract.hash:
+        number = await project.read(contract_number) if versions else 0
+        skipped = _skipped_versions(project.contract.hash, number, contract, versions)
+        is_same = contract.hash == project.contract.hash
+        if is_same and not skipped:
             return UpgradeReport(project.version)
-        names = await workers.run_on_pipeline_thread(_match_names, project.contract, versions, contract)
+        names = await workers.run_on_pipeline_thread(_match_names, project.contract, skipped, contract)
+        if is_same and names == NameChanges():
+            return UpgradeReport(project.version)
+        if isinstance(target, str) and is_rebuild(target):
+            # REBUILD renames nothing, even if a new column has a former name of a removed one.
+            names = NameChanges(columns={table: dict.fromkeys(columns) for table, columns in names.columns.items()})
+        names = await workers.run_on_pipeline_thread(with_row_changes, project.contract, contract, names)
         upgrade = plan(project.contract, contract, names)
         losses, lost = await project.read(lambda connection: lost_values(connection, upgrade.losses))
         lines = tuple(summary(project.contract, contract, names)) or ("change only rules, options or descriptions",)
@@ -86,10 +97,16 @@ async def upgrade_contract(
         return structs.replace(report, version=project.version)
 
 
-def _match_names(old: Contract, versions: Sequence[tuple[str, Schema]], new: Contract) -> NameChanges:
-    """Follow the renames of the versions that the project skips."""
-    start = max((at + 1 for at, (digest, _) in enumerate(versions) if digest == old.hash), default=len(versions))
-    return match_names(old.tables, *(Contract.parse(document).tables for _, document in versions[start:]), new.tables)
+def _skipped_versions(digest: str, number: int, new: Contract, versions: Sequence[tuple[str, Schema]]) -> list[Schema]:
+    """The documents between the project's contract and the new one. A project from the backup of another server may
+    have another number; it then counts as the latest version with its hash."""
+    numbers = [at for at, each in enumerate([*(each for each, _ in versions), new.hash], 1) if each == digest]
+    start = number if number in numbers else max(numbers, default=len(versions))
+    return [document for _, document in versions[start:]]
+
+
+def _match_names(old: Contract, skipped: Sequence[Schema], new: Contract) -> NameChanges:
+    return match_names(old.tables, *(Contract.parse(document).tables for document in skipped), new.tables)
 
 
 def lost_values(connection: apsw.Connection, losses: Iterable[Loss]) -> tuple[list[str], list[ValidationError]]:

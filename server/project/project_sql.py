@@ -21,7 +21,7 @@ from ..sql.row_spool import Spool
 from ..sql.sql_requests import SqlRequest
 from ..sql.statement_kind import kind, names
 from ..sql.statement_runner import Description, approximate_size, check_response_size
-from .sql_definitions import may_lose_data
+from .sql_definitions import is_rebuild
 
 if TYPE_CHECKING:
     from .project import Project
@@ -90,7 +90,8 @@ async def _run_ddl(project: Project, request: SqlRequest, user: str) -> bytes:
         start = time.perf_counter()
         try:
             if kind(statement.sql) == "schema":
-                await project.redefine(statement.sql, user, may_lose_data(statement.sql))
+                # DROP asks for values to be deleted; REBUILD must fail instead.
+                await project.redefine(statement.sql, user, not is_rebuild(statement.sql))
             results.append(sql_responses.result(Result((), (), [], 0, None, time.perf_counter() - start)))
         except Rejected as rejected:
             if request.atomic:

@@ -153,9 +153,8 @@ def apply_ddl(contract: Contract, sql: str) -> Contract:
         raise Rejected("invalid", f"the result is not a valid contract: {invalid}", invalid.errors) from None
 
 
-def may_lose_data(sql: str) -> bool:
-    """Whether a statement may delete values. DROP asks for that; REBUILD must fail instead."""
-    return _REBUILD.match(sql) is None
+def is_rebuild(sql: str) -> bool:
+    return _REBUILD.match(sql) is not None
 
 
 def _scratch(contract: Contract) -> apsw.Connection:

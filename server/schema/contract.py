@@ -35,13 +35,15 @@ class Contract:
     """A parsed contract.
 
     `hash` is the SHA-256 of the canonical JSON text (RFC 8785). `tables` lists parents before children.
-    `inferred` means that the contract was generated, so SQL may change it.
+    `inferred` means that the contract was generated, so SQL may change it. `number` is its place among the versions
+    of a named contract, several of which can have the same hash; 0 without a name.
     """
 
     name: str
     document: Schema
     hash: str
     tables: Mapping[str, Table]
+    number: int = 0
 
     @property
     def inferred(self) -> bool:
@@ -71,7 +73,7 @@ class Contract:
         return sql
 
     @classmethod
-    def parse(cls, document: Any, name: str = "") -> Contract:
+    def parse(cls, document: Any, name: str = "", number: int = 0) -> Contract:
         """Parse and validate a document. Raises ContractInvalid with all errors found, each with its JSON pointer."""
         source = Document.from_value(document)
         errors = ContractErrors()
@@ -98,7 +100,7 @@ class Contract:
                 _check_shared_texts(table, errors)
         errors.raise_if_any()
         digest = hashlib.sha256(source.text.encode()).hexdigest()
-        return cls(name, source.value, digest, tables)
+        return cls(name, source.value, digest, tables, number)
 
 
 def _check_top_level(document: Schema, errors: ContractErrors) -> None:

@@ -99,11 +99,13 @@ def summary(old: Contract, new: Contract, changes: NameChanges) -> Iterator[str]
 
 class EarlierTable(NamedTuple):
     """How to read the rows of an earlier table as an upgrade would convert them: its name and key columns, and SQL
-    expressions for the present columns outside the key."""
+    expressions for the present columns outside the key. `times`: new columns that get the current time; a row that
+    still exists keeps its own."""
 
     name: str
     key: tuple[str, ...]
     values: Mapping[str, str]
+    times: tuple[str, ...] = ()
 
 
 def earlier_tables(old: Contract, new: Contract, changes: NameChanges) -> dict[str, EarlierTable | None]:
@@ -115,10 +117,10 @@ def earlier_tables(old: Contract, new: Contract, changes: NameChanges) -> dict[s
         table = new.tables[name]
         names = {after: one for one, after in renames.columns[before].items()}
         is_same = renames.earlier[name].key == table.key and stored.singleton == table.singleton
-        values = {
-            column: value for column, value in upgraded_values(stored, table, names).items() if column not in table.key
-        }
-        found[name] = EarlierTable(before, stored.key, values) if is_same else None
+        values = upgraded_values(stored, table, names)
+        values = {column: value for column, value in values.items() if column not in table.key}
+        times = tuple(each.name for each in table.properties if each.has_time_default and each.name not in names)
+        found[name] = EarlierTable(before, stored.key, values, times) if is_same else None
     return found
 
 

@@ -1,7 +1,8 @@
 """Translate row operations written for an earlier contract to the current one (SPEC C25, M23).
 
 Only tables and properties that an operation names matter. Values are converted as an upgrade converts rows: a NULL that
-stood for a changed default becomes the old default, and NULLs of removed properties are dropped.
+stood for a changed default becomes the old default, new rows get the initial values of new properties, and NULLs of
+removed properties are dropped.
 """
 
 from __future__ import annotations
@@ -15,7 +16,8 @@ import apsw
 from msgspec.structs import replace
 
 from ..errors import MAX_ERRORS, Rejected
-from ..model import Edit, Expectation, NameChanges, Operation, ValidationError
+from ..json_values import encode_value
+from ..model import Edit, Expectation, NameChanges, Operation, Row, ValidationError
 from .canonical_json import InvalidValue
 from .contract import Contract
 from .contract_column import Column, describe_value
@@ -77,8 +79,19 @@ class Translation:
         if (now := self._renames.tables.get(name)) is None:
             return TableChanges(self._old.tables[name], None, {})
         table = TableChanges(self._renames.earlier[now], self._new.tables[now], self._renames.stored[name])
-        differs = self._renames.is_moved(name) or table.error or table.dropped or table.retyped or table.defaults
-        return table if differs else None
+        differences = (table.error, table.dropped, table.retyped, table.defaults, table.added)
+        return table if self._renames.is_moved(name) or any(differences) else None
+
+
+def with_row_changes(old: Contract, new: Contract, names: NameChanges) -> NameChanges:
+    """Add what a client needs, besides the names, to translate its drafts and undo steps."""
+    renames = Renames(old.tables, new.tables, names)
+    tables = {name: TableChanges(renames.earlier[now], new.tables[now], {}) for name, now in renames.tables.items()}
+    return replace(
+        names,
+        rekeyed=[name for name, table in tables.items() if table.error],
+        filled={name: values for name, table in tables.items() if (values := table.filled_values())},
+    )
 
 
 class TableChanges:
@@ -95,6 +108,7 @@ class TableChanges:
         self.dropped: dict[str, Column] = {}
         self.retyped: dict[str, tuple[Column, Column]] = {}
         self.defaults: dict[str, Column] = {}
+        self.added: Row = {}
         self._sparse = [frozenset(leaf.name for leaf in group.leaves) for group in old.root.groups if group.sparse]
         if new is None:
             self.error = ValidationError(f"the contract no longer has the table {old.name}", old.name)
@@ -109,6 +123,17 @@ class TableChanges:
                     self.retyped[name] = column, new.columns[name]
                 if not column.has_same_default(new.columns[name]):
                     self.defaults[name] = column
+            for name, column in new.columns.items():
+                if name not in old.columns and column.initial is not None and not column.has_time_default:
+                    self.added[name] = column.to_stored(column.initial)
+
+    def filled_values(self) -> dict[str, Any]:
+        """The wire values that an upgrade stores where a row has none."""
+        defaults = {
+            name: _converted(column.default, *self.retyped[name]) if name in self.retyped else column.default
+            for name, column in self.defaults.items()
+        }
+        return {name: encode_value(value) for name, value in (defaults | self.added).items() if value is not None}
 
     def is_dropped(self, former_name: str) -> bool:
         return self._names.get(former_name, former_name) in self.dropped
@@ -117,9 +142,8 @@ class TableChanges:
         """Translate the values of an operation or expectation."""
         specified = {self._names.get(name, name): value for name, value in specified.items()}
         values = dict(specified)
-        is_new = (
-            isinstance(source, Operation) and source.op == "i"
-        )  # an insert uses the default for every omitted column
+        # An insert uses the default for every omitted column.
+        is_new = isinstance(source, Operation) and source.op == "i"
         for name in self.defaults if is_new else self.defaults.keys() & specified.keys():
             # NULL does not stand for the default inside an optional object whose columns are all NULL.
             around = [leaves for leaves in self._sparse if name in leaves]
@@ -138,7 +162,7 @@ class TableChanges:
             if value is not None and values[name] is None:
                 changed = f"{name} of {self.name} has changed from {old.type_name} to {new.type_name}"
                 errors.append(self._error(source, old, f"{changed}, which cannot hold {describe_value(value)}"))
-        return values
+        return self.added | values if is_new else values
 
     def _error(self, source: Operation | Expectation, column: Column, message: str) -> ValidationError:
         return ValidationError(message, self.name, list(source.key), column.pointer)

@@ -105,10 +105,6 @@ def rebuild(old: Table, new: Table) -> list[str]:
     target = quoted(_PREFIX + new.name)
     name = quoted(new.name)
     values = upgraded_values(old, new, {name: name for name in old.columns})
-    now = datetime.now(UTC)  # a literal, so that all nodes and browsers store the same time
-    for column in new.columns.values():
-        if column.name not in old.columns and isinstance(column.initial, dict):
-            values[column.name] = literal(now.strftime(_TIME_FORMATS[column.initial["now"]]))
     columns = ", ".join(map(quoted, values))
     order = ", ".join(map(quoted, old.key))
     steps = [create_table(new, _PREFIX + new.name)]
@@ -126,14 +122,17 @@ def rebuild(old: Table, new: Table) -> list[str]:
 def upgraded_values(old: Table, new: Table, names: Mapping[str, str]) -> dict[str, str]:
     """SQL expressions for the columns of a new row, given the old one. `names`: the old names of the kept columns."""
     values = {}
+    now = datetime.now(UTC)  # a literal, so that all nodes and browsers store the same time
     for column in new.columns.values():
         before = old.columns.get(names.get(column.name, ""))
         if before is not None:
             value = conversion_sql(value_before_upgrade(old, before, column), before, column)
             same = before.has_same_default(column) or column.default is None
             values[column.name] = value if same else f"nullif({value},{literal(column.default)})"
-        elif column.has_time_default:  # otherwise SQLite would insert the current time
-            values[column.name] = "NULL"
+        elif column.has_time_default:
+            values[column.name] = literal(now.strftime(_TIME_FORMATS[column.initial["now"]]))
+        elif column.initial is not None and column.name not in new.key:
+            values[column.name] = literal(column.to_stored(column.initial))
     return values
 
 

@@ -32,8 +32,9 @@ POSITION = 'SELECT seq, version, log_digest, row_digest FROM "_sharelite" WHERE 
 ADOPT = 'UPDATE "_sharelite" SET project=?, epoch=? WHERE id=1 AND project IS NULL'
 DETACH = 'UPDATE "_sharelite" SET project=NULL, epoch=NULL, seq=?, version=?, log_digest=? WHERE id=1'
 SET_POSITION = 'UPDATE "_sharelite" SET seq=?, version=?, log_digest=?, row_digest=? WHERE id=1'
-SET_CONTRACT = 'UPDATE "_sharelite" SET contract_hash=?, contract=? WHERE id=2'
-#: Row 1 is the position and row 2 the contract. Each later row is a ContractChange.
+SET_CONTRACT = 'UPDATE "_sharelite" SET contract_hash=?, contract=?, version=? WHERE id=2'
+CONTRACT_NUMBER = 'SELECT version FROM main."_sharelite" WHERE id=2'
+#: Row 1 is the position and row 2 the contract, with its number in `version`. Each later row is a ContractChange.
 ADD_CONTRACT_CHANGE = """INSERT INTO "_sharelite"(version, contract_hash, names)
   SELECT ?, contract_hash, ? FROM "_sharelite" WHERE id=2 AND contract_hash IS NOT NULL"""
 CONTRACT_CHANGES = 'SELECT version, contract_hash, names FROM main."_sharelite" WHERE id>2 ORDER BY id'
@@ -101,6 +102,12 @@ def detach_base(connection: apsw.Connection) -> int:
         connection.execute(DETACH_CONTRACT_CHANGES, (_u64(0),))
     row: Any = connection.execute(POSITION).fetchone()
     return int.from_bytes(row[3], "big")
+
+
+def contract_number(connection: apsw.Connection) -> int:
+    """Return which version of its named contract a database has; 0 if it has none."""
+    row: Any = connection.execute(CONTRACT_NUMBER).fetchone()
+    return int.from_bytes(row[0] or b"", "big")
 
 
 def contract_changes(connection: apsw.Connection) -> list[ContractChange]:
@@ -216,7 +223,8 @@ class DatabaseWriter:
         if commit.kind == "schema":
             names = msgspec.json.encode(commit.names).decode()
             self._connection.execute(ADD_CONTRACT_CHANGE, (_u64(commit.version), names))
-            self._connection.execute(SET_CONTRACT, (commit.contract_hash, json.dumps(commit.contract)))
+            contract = commit.contract_hash, json.dumps(commit.contract), _u64(commit.contract_number)
+            self._connection.execute(SET_CONTRACT, contract)
             run_steps(self._connection, commit.steps)
             if rewrites_rows(commit.steps):
                 self._writer.clear_cache()

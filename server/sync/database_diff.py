@@ -43,7 +43,7 @@ def changes_back_to(
             was = _row(then, old, key)
             if was is None:
                 yield _deletion(name, (key, row))
-            elif change := row_change(name, key, row, was):
+            elif change := row_change(name, key, row, was | {column: row[column] for column in old.times}):
                 yield change
         for key, row in _rows(then, old, deadline):
             if _row(now, present, key) is None:

@@ -17,7 +17,7 @@ from . import row_sql
 from .apply_changes import ChangeWriter, Mismatch
 from .change_capture import ChangeCapture
 from .stored_tables import StoredTable
-from .version_diff import without_nulls
+from .version_diff import row_change, without_nulls
 from .wire_format import encode_key
 
 #: Deletes run first, to free keys and unique values for the inserts.
@@ -91,8 +91,9 @@ def _write(writer: ChangeWriter, changes: Sequence[Change]) -> None:
 
 def _preserve_singleton(change: Change, contract: Contract) -> Change | None:
     """Singletons are never deleted. Where there was none, reset it to the defaults of the contract."""
-    if change.op == "d" and contract.tables[change.table].singleton:
-        return Change("u", change.table, change.key, dict.fromkeys(change.old), change.old) if change.old else None
+    table = contract.tables[change.table]
+    if change.op == "d" and table.singleton:
+        return row_change(change.table, change.key, change.old or {}, table.stored_defaults)
     return change
 
 

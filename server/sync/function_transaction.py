@@ -71,7 +71,7 @@ class Transaction:
             return result.rows
 
     def insert(self, table: str, key: Key, values: Row) -> None:
-        self._run(Operation("i", table, key, values))
+        self._run(Operation("i", table, key, self._operations.table(table).stored_defaults | values))
 
     def update(self, table: str, key: Key, values: Row) -> None:
         self._run(Operation("u", table, key, values))

@@ -124,7 +124,11 @@ class _Merge:
         """Merge the change of one row, regardless of other rows."""
         row = change.table, change.key
         current = self._ours.get(*row)
-        if change.op == "u" and current is not None:
+        table = self._tables[change.table]
+        if change.op == "i" and table.singleton:  # both sides got this row from the contract
+            if update := row_change(*row, table.stored_defaults, change.new or {}):
+                self.add(update)
+        elif change.op == "u" and current is not None:
             self._merged[row] = self._merge_properties(change, current)
         elif change.op == "u":
             if not self._is_same_row(change.table, change.old or {}, change.new or {}):

@@ -120,6 +120,8 @@ class RowOperations:
     def _insert(self, table: Table, key: Key, row: Row, operation: Operation) -> None:
         """List all columns not filled by SQLite, so that most inserts into a table share one prepared statement."""
         cells = dict(zip(table.key, key, strict=True)) | row
+        if operation.op == "s":  # it names only some columns, whereas an insert omits those that are NULL
+            cells = table.stored_defaults | cells
         omitted = {name for name in table.rules.with_initial_value if cells.get(name) is None}
         columns = tuple(name for name in table.types if name not in omitted) if omitted else tuple(table.types)
         if operation.op == "s":

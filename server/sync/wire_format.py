@@ -262,6 +262,8 @@ def encode_commit(commit: Commit, types: Types) -> EncodedCommit:
         out["skipped"] = [[table, encode_key(key)] for table, key in commit.skipped]
     if commit.kind == "schema":
         out |= {"contract": commit.contract, "contract_hash": commit.contract_hash, "steps": commit.steps}
+        if commit.contract_number:
+            out["contract_number"] = commit.contract_number
         if names := msgspec.to_builtins(commit.names):
             out["names"] = names
     if commit.base is not None:

@@ -104,6 +104,13 @@ export interface Table {
 export interface NameChanges {
   tables?: Record<string, string | null>;
   columns?: Record<string, Record<string, string | null>>;
+  /** Tables, by earlier name, in which an earlier key no longer identifies a row. */
+  rekeyed?: string[];
+  /**
+   * The wire values that the upgrade stored in new columns, and in place of a NULL that stood for a changed default. By
+   * earlier table name and later column name.
+   */
+  filled?: Record<string, Record<string, unknown>>;
 }
 
 /** The project replaced the contract with the hash `former` at `version`. */

@@ -3,7 +3,7 @@
  * still mean the same thing. A name alone does not identify anything: a later contract may use it for something else.
  */
 import type { Value } from '../api.js';
-import { row } from '../capture/wire.js';
+import { decodeValue, row } from '../capture/wire.js';
 import type { Operation, Row } from '../core/core-types.js';
 import { Real, type Cell } from '../engine/types.js';
 import {
@@ -11,8 +11,8 @@ import {
   topTableOf,
   type Branch,
   type Contract,
-  type ContractChange,
   type Leaf,
+  type NameChanges,
   type Node,
   type Table,
 } from './model.js';
@@ -39,18 +39,46 @@ export function within(branch: Branch, path: readonly string[]): Node | undefine
 }
 
 /** The changes after the contract with this stamp or hash. undefined if the project never had it. */
-function changesSince({ hash, changes }: Contract, stamp: string): readonly ContractChange[] | undefined {
+function changesSince({ hash, changes }: Contract, stamp: string): NameChanges[] | undefined {
   const [digest, since] = stamp.split('@');
   const found = [...changes.map(({ former }) => former), hash].flatMap((each, at) => (each === digest ? [at] : []));
   const at = found.findLast((each) => String(changes[each - 1]?.version ?? 0) === since) ?? found.at(-1);
-  return at === undefined ? undefined : changes.slice(at);
+  return at === undefined ? undefined : changes.slice(at).map(({ names }) => names);
+}
+
+/** Like `changesSince`, but first goes back through the changes that a restore from a backup has taken away. */
+function changesBetween(before: Contract, now: Contract): NameChanges[] | undefined {
+  let back: NameChanges[] = [];
+  let forward = changesSince(now, before.stamp);
+  for (let at = before.changes.length - 1; forward === undefined && at >= 0; at--) {
+    const { former, names } = before.changes[at]!;
+    back = [...back, inverse(names)];
+    forward = changesSince(now, `${former}@${before.changes[at - 1]?.version ?? 0}`);
+  }
+  return forward && [...back, ...forward];
+}
+
+function inverse({ tables = {}, columns = {}, rekeyed = [] }: NameChanges): NameChanges {
+  const later = (table: string): string => own(tables, table) ?? table;
+  const flip = (names: Record<string, string | null>): Record<string, string | null> =>
+    Object.fromEntries([
+      ...Object.keys(names).map((name) => [name, null]),
+      ...Object.entries(names).flatMap(([name, now]) => (now === null ? [] : [[now, name]])),
+    ]);
+  return {
+    tables: flip(tables),
+    columns: Object.fromEntries(Object.entries(columns).map(([table, names]) => [later(table), flip(names)])),
+    rekeyed: rekeyed.map(later),
+  };
+}
+
+function own<T>(names: Record<string, T> | undefined, name: string): T | undefined {
+  return names !== undefined && Object.hasOwn(names, name) ? names[name] : undefined;
 }
 
 /** The last name of a table, or of its `column`. */
-function follow(changes: readonly ContractChange[], table: string, column?: string): { name: string; isKept: boolean } {
-  const own = <T>(names: Record<string, T> | undefined, name: string): T | undefined =>
-    names !== undefined && Object.hasOwn(names, name) ? names[name] : undefined;
-  for (const { names } of changes) {
+function follow(changes: readonly NameChanges[], table: string, column?: string): { name: string; isKept: boolean } {
+  for (const names of changes) {
     const nextTable = own(names.tables, table);
     const nextColumn = column === undefined ? undefined : own(own(names.columns, table), column);
     if (nextTable === null || nextColumn === null) return { name: column ?? table, isKept: false };
@@ -58,6 +86,23 @@ function follow(changes: readonly ContractChange[], table: string, column?: stri
     column = nextColumn ?? column;
   }
   return { name: column ?? table, isKept: true };
+}
+
+/** What upgrades have done to the rows of a table. `filled` is by present column name. */
+function rowChanges(changes: readonly NameChanges[], table: string): { isRekeyed: boolean; filled: Map<string, Cell> } {
+  let isRekeyed = false;
+  const filled = new Map<string, Cell>();
+  for (const [at, names] of changes.entries()) {
+    const next = own(names.tables, table);
+    if (next === null) break;
+    isRekeyed ||= names.rekeyed?.includes(table) === true;
+    for (const [column, value] of Object.entries(own(names.filled, table) ?? {})) {
+      const { name, isKept } = follow(changes.slice(at + 1), next ?? table, column);
+      if (isKept && !filled.has(name)) filled.set(name, decodeValue(value));
+    }
+    table = next ?? table;
+  }
+  return { isRekeyed, filled };
 }
 
 /** What was dropped keeps its name, so that it can be reported, unless something else has that name now. */
@@ -70,7 +115,7 @@ function presentName(
 
 /** The present name of a table of an earlier version. */
 export function tableSince(contract: Contract, table: string, version: number): string {
-  const changes = contract.changes.filter((change) => change.version > version);
+  const changes = contract.changes.filter((change) => change.version > version).map(({ names }) => names);
   return presentName(follow(changes, table), contract.tables);
 }
 
@@ -81,24 +126,45 @@ export function tableSince(contract: Contract, table: string, version: number): 
 export function renamed<T extends Operation>(contract: Contract, operation: T, before: Contract | string): T {
   const stamp = typeof before === 'string' ? before : before.stamp;
   if (stamp === contract.stamp) return operation;
-  const changes = changesSince(contract, stamp) ?? [];
+  const changes =
+    (typeof before === 'string' ? changesSince(contract, before) : changesBetween(before, contract)) ?? [];
   const [op, name, key, ...rows] = operation;
-  const present = presentName(follow(changes, name), contract.tables);
+  const { isRekeyed, filled } = rowChanges(changes, name);
+  const followed = presentName(follow(changes, name), contract.tables);
+  // The former key could identify another row now.
+  const present = isRekeyed && contract.tables.has(followed) ? `${followed} (former key)` : followed;
   const table = contract.tables.get(present);
   const former = typeof before === 'string' ? undefined : before.tables.get(name);
   const translate = (cells: Row): Row => {
-    let isSame = true;
-    const entries = Object.entries(cells).map(([column, cell]): [string, Cell] => {
-      const now = presentName(follow(changes, name, column), table?.types);
-      const leaf = leafOf(table, now);
-      const value = leaf ? convertCell(leaf, leafOf(former, column), cell) : cell;
-      isSame &&= now === column && value === cell;
-      return [now, value];
-    });
-    return isSame ? cells : row(entries);
+    const translated = row(
+      Object.entries(cells).map(([column, cell]): [string, Cell] => {
+        const now = presentName(follow(changes, name, column), table?.types);
+        const leaf = leafOf(table, now);
+        return [now, leaf ? convertCell(leaf, leafOf(former, column), cell) : cell];
+      }),
+    );
+    if (table) fill(table, translated, filled, op !== 'u');
+    const entries = Object.entries(translated);
+    const isSame = entries.length === Object.keys(cells).length && entries.every(([now, cell]) => cells[now] === cell);
+    return isSame ? cells : translated;
   };
   const now = [op, present, key, ...rows.map((cells) => cells && translate(cells as Row))] as unknown as T;
   return present === name && rows.every((cells, at) => cells === now[3 + at]) ? operation : now;
+}
+
+/** Puts the values that upgrades have stored in place of NULL. A whole row omits its NULLs. */
+function fill(table: Table, cells: Row, filled: ReadonlyMap<string, Cell>, isWhole: boolean): void {
+  // NULL does not stand for a default inside an object that is missing.
+  const missing = (branch: Branch): Leaf[] =>
+    branch.sparse && branch.leaves.every(({ column }) => (cells[column] ?? null) === null)
+      ? branch.leaves
+      : [...branch.properties.values()].flatMap((node) => (node.kind === 'branch' ? missing(node) : []));
+  const excluded = filled.size === 0 ? [] : missing(table.root);
+  for (const [column, cell] of filled) {
+    const leaf = leafOf(table, column);
+    const isNull = cells[column] === null || (isWhole && cells[column] === undefined);
+    if (leaf && isNull && !excluded.includes(leaf)) cells[column] = convertCell(leaf, undefined, cell);
+  }
 }
 
 function leafOf(table: Table | undefined, column: string): Leaf | undefined {
@@ -119,7 +185,7 @@ export function acceptFormer(now: Contract, before: Contract, isPinned = false):
   function accept<T extends Table | Node>(
     present: Names<T>,
     earlier: Names<T>,
-    find: (part: T, since: readonly ContractChange[]) => T | undefined,
+    find: (part: T, since: readonly NameChanges[]) => T | undefined,
   ): [now: T, before: T][] {
     const pairs = [...earlier.properties].map(([name, part]) => ({
       name,
@@ -138,7 +204,7 @@ export function acceptFormer(now: Contract, before: Contract, isPinned = false):
   }
 
   function acceptIn(branch: Branch, earlier: Branch, table: string): void {
-    const find = (node: Node, since: readonly ContractChange[]): Node | undefined => {
+    const find = (node: Node, since: readonly NameChanges[]): Node | undefined => {
       const { name, isKept } =
         node.kind === 'list' ? follow(since, node.table.name) : follow(since, table, storedName(node));
       return isKept ? [...branch.properties.values()].find((one) => storedName(one) === name) : undefined;
@@ -154,7 +220,7 @@ export function acceptFormer(now: Contract, before: Contract, isPinned = false):
     branch.blank = blankOf(branch);
   }
 
-  const findTable = (table: Table, since: readonly ContractChange[]): Table | undefined => {
+  const findTable = (table: Table, since: readonly NameChanges[]): Table | undefined => {
     const { name, isKept } = follow(since, table.name);
     return isKept ? now.tables.get(name) : undefined;
   };

@@ -156,7 +156,7 @@ export function operationOf([op, table, key, now = null]: WireChange): Operation
 }
 
 function expectationOf([kind, name, wireKey, more]: Json[], present: Rename): Expectation {
-  const [, table, key, cells] = present(decodeChange(['i', name, wireKey, kind === '=' ? more : {}]));
+  const [, table, key, cells] = present(decodeChange(['u', name, wireKey, kind === '=' ? more : {}, {}]));
   if (kind === 'absent') return { kind, table, key };
   if (kind === 'since') return { kind, table, key, version: more as number };
   return { kind: '=', table, key, cells: cells as Extract<Expectation, { kind: '=' }>['cells'] };

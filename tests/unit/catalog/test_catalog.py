@@ -19,10 +19,12 @@ from sharelite.cluster.single_node import SingleNode
 from sharelite.errors import AlreadyExists, NotFound, Rejected
 from sharelite.model import Edit, Mutation, Operation
 from sharelite.names import folded, valid_contract_name, valid_project_name
+from sharelite.schema.contract import Contract
 from sharelite.storage.files import Files
 from sharelite.storage.snapshots.snapshot_store import SnapshotStores
 from tests.support.in_process_workers import InProcessChunkMaker, workers_on
 from tests.support.write_pipelines import SCENE, insert
+from tests.unit.project.test_reused_names import SWAP
 
 
 def run(folder: Path, scenario: Callable[[Catalog], Awaitable[Any]], files: Files | None = None) -> Any:
@@ -325,3 +327,28 @@ def test_a_project_deleted_while_it_is_replaced_leaves_no_files(tmp_path: Path) 
         assert Files().folders(tmp_path / "projects") == [other.id]
 
     run(tmp_path, scenario)
+
+
+def test_a_closed_project_follows_a_swap_that_ends_with_its_own_contract(tmp_path: Path) -> None:  # C780
+    async def values(catalog: Catalog, project: str) -> list[Any]:
+        async with catalog.hold(project) as opened:
+            return await opened.read(lambda connection: connection.execute("SELECT a, b FROM item").fetchall())
+
+    async def create(catalog: Catalog, name: str, *contracts: Contract) -> str:
+        for each in contracts:
+            await catalog.contracts.put("swap", each.document, "ann")
+        record = await catalog.create(name, "swap", "ann")
+        async with catalog.hold(record.id) as project:
+            await project.mutate(Mutation("ann", Edit((insert("item", "1", a="A", b="B"),))))
+        return record.id
+
+    before = run(tmp_path, lambda catalog: create(catalog, "before", SWAP[0]))
+    after = run(tmp_path, lambda catalog: create(catalog, "after", *SWAP[1:], SWAP[0]))
+
+    async def check(catalog: Catalog) -> None:
+        fork = await catalog.fork(before, 2, f"fork {len(catalog.projects.ready())}", "ann")
+        assert [await values(catalog, each) for each in (before, fork.id)] == [[("B", "A")]] * 2
+        assert await values(catalog, after) == [("A", "B")]
+
+    for _ in range(2):
+        run(tmp_path, check)

@@ -9,7 +9,7 @@ from typing import Any
 import apsw
 import pytest
 
-from sharelite.model import NameChanges
+from sharelite.model import Change, NameChanges
 from sharelite.schema.contract import Contract
 from sharelite.schema.contract_upgrade import earlier_tables
 from sharelite.sync.apply_changes import ChangeWriter
@@ -160,6 +160,17 @@ def test_storing_the_default_is_not_a_change(edit: str) -> None:  # H22
         connection = project(ours)
         assert merge(connection, project(theirs), None).conflicts == []
         assert state(connection) == state(project(edit))
+
+
+def test_a_singleton_that_both_sides_got_since_is_merged_by_property() -> None:  # H780
+    size = {"type": ["integer", "null"], "default": 5}
+    page = {"type": "object", "properties": {"title": TEXT, "size": size}}
+    contract = Contract.parse({"type": "object", "properties": {"page": page}})
+    ours, theirs = database(contract), database(contract)
+    ours.execute("REPLACE INTO page VALUES (1, NULL, 7)")
+    added = Change("i", "page", (1,), {"title": "theirs", "size": 5}, None)
+    result = merge_changes(contract.tables, [added], StoredRows(ours), StoredRows(theirs), None)
+    assert result == ([Change("u", "page", (1,), {"title": "theirs"}, {"title": None})], [])
 
 
 def random_edit(random: Random) -> str:
