@@ -64,3 +64,23 @@ def test_merges_work_at_any_node(cluster: InProcessCluster) -> None:  # H16, H21
     for plan in plans:
         plan.get("versions", level="strict")
         assert plan.rows(NOTES) == [["a", "forked"]]
+
+
+def test_a_follower_that_missed_renames_forwards_an_old_edit(cluster: InProcessCluster) -> None:  # C608, C609, S780
+    project = cluster["a"].http.post("/v1/projects", json={"name": "renamed"}).json()["id"]
+    a, c = (HttpProject.existing(cluster[node], project) for node in "ac")
+    a.rows("CREATE TABLE item(id TEXT PRIMARY KEY, name TEXT)")
+    first = a.do(["i", "item", ["1"], {"name": "first"}])
+    contract = a.get("contract")["hash"]
+    cluster.memory.cut("c")
+    for change in ("RENAME name TO title", "ADD name TEXT DEFAULT 'new'", "RENAME TO task"):
+        a.rows(f"ALTER TABLE item {change}")
+    cluster.memory.heal()
+    changes = [["u", "item", [id], {"name": "offline"}] for id in "12"]
+    push = {"id": ["d" * 32, 1], "contract": contract, "missing": "skip", "changes": changes}
+    for plan in (c, a):
+        assert plan.http.post(f"{plan.at}/mutations", json=push).json()["skipped"] == [["task", ["2"]]]
+    assert c.rows("SELECT title, name FROM task") == [["offline", "new"]]
+    c.rollback(first)
+    assert c.rows("SELECT title, name FROM task") == [["first", "new"]]
+    assert a.get("snapshot", level="strict")["hash"] == c.get("snapshot", level="strict")["hash"]

@@ -247,7 +247,7 @@ export class FakeServer {
     const operations = ((push.changes ?? []) as Json[]).map((change) => operationOf(change as Json[]));
     const missing =
       push.missing === 'skip' ? operations.filter((operation) => operation[0] === 'u' && !this.readRow(operation)) : [];
-    const skipped = missing.map(([, table, key]) => [table, key]);
+    const skipped = missing.map(([, table, key]): [string, Key] => [table, key]);
     try {
       if (!((push.expect ?? []) as Json[][]).every((item) => this.isMet(item))) return this.reject(id, 'conflict');
       this.applyAndCommit(
