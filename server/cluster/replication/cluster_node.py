@@ -204,15 +204,17 @@ class ClusterNode:
         """Stop the server after an error that makes its files unreliable."""
         self._stop_server(f"{type(problem).__name__}: {problem}")
 
-    async def ask_leader(self, name: str, content: Any, seconds: float = LEADER_SECONDS) -> Any:
-        """Send a request to the leader, which may be this node. Raises NotLeading if there is none,
-        MutationOutcomeUnknown if the request may have had an effect, and RemoteError."""
+    async def ask_leader(
+        self, name: str, content: Any, seconds: float = LEADER_SECONDS, work_seconds: float = 0
+    ) -> Any:
+        """Send a request to the leader, which may be this node. `work_seconds`: additional time for its answer. Raises
+        NotLeading if there is none, MutationOutcomeUnknown if the request may have had an effect, and RemoteError."""
         deadline = self._loop.time() + seconds
         while self._loop.time() < deadline:
             leader = self.cluster.role.leader_node
             try:
                 if leader is not None and (self.cluster.leading or leader != self.links.me):
-                    return await self.links.request(leader, name, content, deadline - self._loop.time())
+                    return await self.links.request(leader, name, content, deadline + work_seconds - self._loop.time())
             except Unreachable as problem:
                 if problem.was_sent:
                     raise MutationOutcomeUnknown from None

@@ -6,13 +6,14 @@ links.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 import msgspec
 
 from ...auth import Identity
-from ..forwarding import ForwardedError
+from ..forwarding import ANSWER_SECONDS, ForwardedError
 from ..node_links import RemoteError
 
 if TYPE_CHECKING:
@@ -22,6 +23,8 @@ Header = tuple[bytes, bytes]
 #: Header set by nodes only, never copied from a client: the request belongs to an SQL websocket.
 FROM_WEBSOCKET = "sharelite-from-websocket"
 JSON: Header = (b"content-type", b"application/json")
+#: Routes whose time depends on the amount of data. The leader gets as long for them as for a mutation.
+BULK_ROUTES = re.compile(r"/v1/projects/[^/]+/(csv|rollback|merge)|/v1/contracts/[^/]+")
 
 
 async def forward_to_leader(
@@ -36,8 +39,9 @@ async def forward_to_leader(
     """Return the cluster's index after the request, the status, headers and body. Raises NotLeading (the request had no
     effect), MutationOutcomeUnknown, ForwardedError."""
     content = [method, path, query, [list(each) for each in headers], body, msgspec.to_builtins(identity)]
+    seconds = ANSWER_SECONDS if BULK_ROUTES.fullmatch(path) else 0
     try:
-        index, status, response_headers, answer = await node.ask_leader("http", content)
+        index, status, response_headers, answer = await node.ask_leader("http", content, work_seconds=seconds)
     except RemoteError as error:
         raise ForwardedError(error) from None
     return index, status, [(name, value) for name, value in response_headers], answer
