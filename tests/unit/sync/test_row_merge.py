@@ -166,7 +166,8 @@ def test_a_singleton_that_both_sides_got_since_is_merged_by_property() -> None: 
     size = {"type": ["integer", "null"], "default": 5}
     page = {"type": "object", "properties": {"title": TEXT, "size": size}}
     contract = Contract.parse({"type": "object", "properties": {"page": page}})
-    ours, theirs = database(contract), database(contract)
+    ours = database(contract)
+    theirs = database(contract)
     ours.execute("REPLACE INTO page VALUES (1, NULL, 7)")
     added = Change("i", "page", (1,), {"title": "theirs", "size": 5}, None)
     result = merge_changes(contract.tables, [added], StoredRows(ours), StoredRows(theirs), None)
