@@ -92,7 +92,7 @@ def finish_base(connection: apsw.Connection, contract: dict[str, Any], contract_
         connection.execute(
             INSERT_INITIAL_ROWS, (None, None, _u64(0), _u64(0), digests.START, row_digest.to_bytes(16, "big"))
         )
-        connection.execute(SET_CONTRACT, (contract_hash, json.dumps(contract)))
+        connection.execute(SET_CONTRACT, (contract_hash, json.dumps(contract), _u64(0)))
 
 
 def detach_base(connection: apsw.Connection) -> int:
