@@ -18,8 +18,6 @@ from tests.support.in_process_cluster import InProcessCluster, in_process_cluste
 from tests.support.replicas import texts, wait_until_deleted, write
 from tests.support.server_thread import NOTES, TIMEOUT
 
-pytestmark = pytest.mark.quick
-
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessCluster]:
@@ -27,6 +25,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessClust
         yield created
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("node", "abc")
 def test_a_project_created_at_any_node_exists_on_every_node(cluster: InProcessCluster, node: str) -> None:  # K55, K56
     project = cluster[node].project(f"made at {node}")
@@ -35,6 +34,7 @@ def test_a_project_created_at_any_node_exists_on_every_node(cluster: InProcessCl
     assert [cluster[other].http.get(f"/v1/projects/{project}").status_code for other in node] == [200]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("node", "abc")
 def test_any_node_accepts_mutations_and_reads_its_own_writes(cluster: InProcessCluster, node: str) -> None:  # K56
     project = cluster[node].project()

@@ -75,7 +75,7 @@ def make(path: Path, nodes: int, links: int, docs: int, pictures: int, words: in
             version = VERSION.to_bytes(8, "big")
             database.execute('UPDATE "_sharelite" SET seq=?, version=? WHERE id=1', (version, version))
             text = json.dumps(CONTRACT, separators=(",", ":"))
-            database.execute(apply_changes.SET_CONTRACT, (hashlib.sha256(text.encode()).hexdigest(), text))
+            database.execute(apply_changes.SET_CONTRACT, (hashlib.sha256(text.encode()).hexdigest(), text, bytes(8)))
 
 
 def publish(folder: Path, **numbers: int) -> dict[str, Any]:

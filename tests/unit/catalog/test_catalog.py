@@ -135,6 +135,9 @@ def test_a_change_takes_effect_even_if_its_request_is_cancelled(tmp_path: Path) 
         await asyncio.wait(changes)
         await catalog.rename(rome, "Roma", "ann")
         assert not catalog.projects.get(rome).public
+        async with asyncio.timeout(60):
+            while not catalog.contracts.newest():
+                await asyncio.sleep(0.01)
         assert (await catalog.contracts.put("scene", {**SCENE, "title": "another"}, "ann")).version == 2
 
     run(tmp_path, scenario)

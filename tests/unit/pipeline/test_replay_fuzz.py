@@ -78,6 +78,7 @@ class AnyRules:
     """Every column is ANY on the wire, so that no type helps the codec. References are those of TABLES."""
 
     hash = "0" * 64
+    number = 0
 
     def __init__(self) -> None:
         connection = apsw.Connection(":memory:")
