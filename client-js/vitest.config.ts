@@ -9,8 +9,8 @@ export default defineConfig({
     hookTimeout: 60_000,
     // The lanes of tests/README.md.
     projects: [
-      { extends: true, test: { name: 'quick', include: ['test/unit/*.test.ts'] } },
-      { extends: true, test: { name: 'slow', include: ['test/**/*.test.ts'], exclude: ['test/unit/*.test.ts'] } },
+      { extends: true, test: { name: 'quick', include: ['test/unit/*.test.ts'], env: { ONE_ENGINE: '1' } } },
+      { extends: true, test: { name: 'all', include: ['test/**/*.test.ts'] } },
     ],
   },
 });

@@ -65,8 +65,8 @@ def pytest(markers: str, *options: str) -> Check:
     return python(f"pytest: {markers}", "pytest", "-q", "--durations", "15", "-m", markers, *workers, *options, *files)
 
 
-def vitest(lane: str) -> Check:
-    return npm(f"vitest: {lane}", "test", "--workspace", "client-js", "--", "--project", lane)
+def client(script: str) -> Check:
+    return npm(f"client: {script}", "run", script, "--workspace", "client-js")
 
 
 def mypy(platform: str, *arguments: str) -> list[Check]:
@@ -88,18 +88,19 @@ LANES = {
         pytest("not slow and not long"),
         *LINT,
         npm("tsc", "run", "typecheck", "--workspaces", "--if-present"),
-        vitest("quick"),
+        client("test:quick"),
         *mypy("linux"),
     ],
     "slow": [
         pytest("slow and not browser and not long"),
-        vitest("slow"),
-        npm("client reference", "run", "docs", "--workspace", "client-js"),
+        client("test"),
+        client("typecheck:api"),
+        client("docs"),
         *mypy("win32", "--package", "sharelite"),
     ],
     "browser": [pytest("slow and browser and not long")],
     "record": [pytest("not (browser or processes or cluster or long)", "--record-slow-tests")],
-    "long": [pytest("long", "-o", "faulthandler_timeout=7200"), vitest("*")],
+    "long": [pytest("long", "-o", "faulthandler_timeout=7200"), client("test")],
 }
 
 
