@@ -29,6 +29,8 @@ export interface ChosenCopy {
    * backup of the other. It may replace that server, or be a trial that must not get its edits.
    */
   relatives: CopyIdentity[];
+  /** The project's id, if the server was asked for it. */
+  currentId?: string;
 }
 
 /** The copy for a page, which may be a new one. Rejects with StoreError if the server must be asked and fails. */
@@ -45,12 +47,12 @@ export async function chooseCopy(
   const epoch = await http.epoch(project);
   const ofProject = copies.filter((copy) => copy.project === project);
   const moved = ofProject.find((copy) => copy.epoch === epoch || sharesUrl(copy, http));
-  if (moved !== undefined) return { identity: { ...moved, addresses }, relatives: [] };
+  if (moved !== undefined) return { identity: { ...moved, addresses }, relatives: [], currentId: project };
 
   // Windows that open at the same time choose the same name. It is taken if that copy has another project now (S377).
   let folder = `${project} ${epoch}`;
   while (copies.some((copy) => copy.folder === folder)) folder += '+';
-  return { identity: { folder, project, epoch, addresses }, relatives: ofProject };
+  return { identity: { folder, project, epoch, addresses }, relatives: ofProject, currentId: project };
 }
 
 /** Whether the copy was opened with one of the page's URLs. */

@@ -59,14 +59,14 @@ export async function openDevice(
     port = (platform.deviceWorker ?? ownWorker)();
     const { copies } = await inTime(askWorker(port, { type: 'list', user }, 'listed'));
     isServerAsked = true;
-    const { identity, relatives } = await chooseCopy(copies, options, http);
+    const { identity, relatives, currentId } = await chooseCopy(copies, options, http);
     isServerAsked = false;
     const foreign: StoredPush[] = [];
     for (const { folder } of relatives)
       foreign.push(...(await inTime(askWorker(port, { type: 'find', user, folder }, 'found'))).edits.pushes);
     // Connected before the files are read, so that nothing is missed in between.
     const windows = new Windows(channelOf(user, identity.folder, platform), platform);
-    copy = new Device(user, port, windows, foreign);
+    copy = new Device(user, port, windows, foreign, currentId);
     port.send({ type: 'open', user, identity });
     [copy.stored] = await inTime(Promise.all([copy.opened, windows.locks.hold(client)]));
     return copy;
@@ -100,6 +100,8 @@ export class Device implements Journal {
     private readonly windows: Windows,
     /** Unsent edits of `ChosenCopy.relatives`. They stay there, and the user decides whether they belong here too. */
     private readonly foreign: readonly StoredPush[],
+    /** The project's id, if the server was just asked for it. */
+    readonly currentId: string | undefined,
   ) {
     this.opened = new Promise((resolve, reject) => {
       port.onMessage = (message) => (message.type === 'opened' ? resolve(message.stored) : this.receive(message));

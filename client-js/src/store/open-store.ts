@@ -45,7 +45,7 @@ export async function openStoreOn(options: OpenOptions, overrides: Partial<Devic
       return { loaded, who };
     };
     const stored = await device?.load(engine);
-    const { loaded, who } = stored ?? (await download(await http.project(options)));
+    const { loaded, who } = stored ?? (await download(device?.currentId ?? (await http.project(options))));
     await waitForPatternEngine(loaded.contract.document, platform.timers);
     const { project } = loaded;
     const outbox = new Outbox(client, project, device);
