@@ -7,8 +7,8 @@ import type { HtmlTagDescriptor, Plugin, Rolldown } from 'vite';
 
 type Bundle = Rolldown.OutputBundle;
 
-/** Source modules whose chunks are preloaded: the device store, the default engine and the page. */
-const PRELOADED_MODULES = /device\/device|engine\/sqlite-wasm-browser|src\/app\/page\./;
+/** Source modules whose chunks are preloaded: the device store, SQLite, the engine for patterns and the page. */
+const PRELOADED_MODULES = /device\/device|engine\/sqlite-wasm-browser|pattern-engine|src\/app\/page\./;
 const FETCHED = /\.wasm$|\.png$|\.bin$/;
 /** The font subsets that place names need; see App.tsx. */
 const FONTS = /inter-(latin|latin-ext|vietnamese)-wght/;

@@ -15,7 +15,7 @@ from tests.support.server_process import RunningServer
 #: Preloaded by the page itself, not by a script.
 EARLY = (".wasm", ".png", ".bin", ".woff2")
 #: Maximum uncompressed bytes until the scene is visible, without the project.
-FIRST_LOAD = 2_775_000
+FIRST_LOAD = 2_950_000
 #: Holds back animation frames while an element with the test id `%s` exists, until a test releases them. The page loads
 #: icons one frame after it has shown the panels, and names one frame after it is ready.
 HELD = """
