@@ -18,7 +18,18 @@ from sharelite.auth import Identity
 from tests.browser.conftest import TIMEOUT, Open
 from tests.browser.test_accessibility import serious_violations
 from tests.support.server_thread import TEXT, ServerThread
-from tests.support.web_console import add_filter, button, cell, column, edit, follow, row, run_sql, submit
+from tests.support.web_console import (
+    add_filter,
+    button,
+    cell,
+    column,
+    edit,
+    editable_cell,
+    follow,
+    row,
+    run_sql,
+    submit,
+)
 
 USERS = {
     "olga": Identity("olga", (("*", "owner"),)),
@@ -133,7 +144,7 @@ def test_a_cell_is_edited_validated_and_undone_with_the_keyboard(library: Projec
     button(page, "Add row").focus()
     for key in ("Tab", "ArrowDown", *["ArrowRight"] * 4):
         page.keyboard.press(key)
-    expect(cell(page, "book/a/title")).to_be_focused()
+    expect(editable_cell(page, "book/a/title")).to_be_focused()
     page.keyboard.type("\nDiscarded")
     page.keyboard.press("Escape")
     edit(page, "book/a/stock", "-1")
@@ -148,7 +159,7 @@ def test_a_cell_is_edited_validated_and_undone_with_the_keyboard(library: Projec
         expect(cell(page, "book/a/stock")).to_have_text(shown)
 
     follow(page, "author")
-    cell(page, "author/ja/alive").press("Space")
+    editable_cell(page, "author/ja/alive").press("Space")
     library.wait_for(7)
     assert library.sql("SELECT id FROM author WHERE alive") == [["ja"]]
 

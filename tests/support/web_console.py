@@ -33,9 +33,14 @@ def column(within: Page | Locator, name: str) -> Locator:
     return within.locator(f'[data-column="{name}"]')
 
 
+def editable_cell(page: Page, path: str) -> Locator:
+    """A cell is read-only, and ignores keys, until the store has loaded its row."""
+    return cell(page, path).and_(page.locator("[aria-readonly=false]"))
+
+
 def edit(page: Page, path: str, text: str) -> None:
     """Type into a cell as soon as it is editable, and press Enter."""
-    cell(page, path).and_(page.locator("[aria-readonly=false]")).press("Enter")
+    editable_cell(page, path).press("Enter")
     page.locator(".cell-editor :is(input, textarea)").fill(text)
     page.keyboard.press("Enter")
 
