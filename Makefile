@@ -47,4 +47,4 @@ bench: develop ## run all benchmarks and compare the results with their gates
 	@.venv/bin/python -m bench
 
 clean:        ## delete everything that was built or installed; data directories stay
-	rm -rf .venv .install node_modules client-js/dist client-js/reference server/static/console demo/dist server/static/client server/static/demo server/static/docs server/static/places.json.gz
+	rm -rf .venv .install node_modules client-js/dist client-js/reference server/static/console demo/dist server/static/client server/static/demo server/static/docs server/static/demo-operations.json.gz

@@ -13,13 +13,8 @@ import time
 import urllib.request
 from pathlib import Path
 
-from rich.progress import MofNCompleteColumn
-
 from sharelite.cli.command_failed import CommandFailed
-from sharelite.cli.demo import BATCH, CONTRACT, PROJECT
-from sharelite.cli.demo_data import Cities, batches, operations
-from sharelite.cli.demo_places import SCENE
-from sharelite.cli.progress import progress_bar
+from sharelite.cli.demo import CONTRACT, PROJECT, batches_to_load, packaged_operations
 from sharelite.cli.remote_server import RemoteServer
 from sharelite.errors import ShareliteError
 
@@ -94,21 +89,13 @@ def load_demo(port: int) -> None:
         projects = server.request("GET", "/v1/projects")["projects"]
         existing = next((each for each in projects if each["name"] == PROJECT), None)
         project = existing or server.request("POST", "/v1/projects", {"name": PROJECT, "contract": CONTRACT})
-        title = SCENE["title"]
-        _, found = server.sql(project["id"], f"SELECT 1 FROM scene WHERE title = '{title}'")
-        if found["results"][0]["rows"]:
-            return
+        version = server.request("GET", f"/v1/projects/{project['id']}")["version"]
         client = secrets.token_hex(16)
-        all_operations = list(operations(Cities()))
-        with progress_bar(MofNCompleteColumn()) as bar:
-            task = bar.add_task("Loading places", total=len(all_operations))
-            for number, part in enumerate(batches(all_operations, BATCH), 1):
-                rows = [[each.op, each.table, list(each.key), dict(each.values)] for each in part]
-                body = {"id": [client, number], "changes": rows, "tag": "load"}
-                status, answer = server.push(project["id"], body)
-                if status != 200:
-                    raise CommandFailed(answer["error"]["message"])
-                bar.advance(task, len(part))
+        for number, batch in enumerate(batches_to_load(packaged_operations(), version), 1):
+            rows = [[each.op, each.table, list(each.key), dict(each.values)] for each in batch]
+            status, answer = server.push(project["id"], {"id": [client, number], "changes": rows, "tag": "load"})
+            if status != 200:
+                raise CommandFailed(answer["error"]["message"])
 
 
 if __name__ == "__main__":

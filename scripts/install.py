@@ -53,7 +53,7 @@ def main() -> None:
         others = [pool.submit(build_package, ROOT / name, node) for name in ("demo", "console")]
         others += [
             pool.submit(work)
-            for work in ([pack_places] if arguments.without_docs else [build_documentation, pack_places])
+            for work in ([pack_demo_data] if arguments.without_docs else [build_documentation, pack_demo_data])
         ]
         for each in others:
             each.result()
@@ -154,12 +154,12 @@ def build(folder: Path, target: Path) -> None:
         shutil.copytree(built, target)
 
 
-def pack_places() -> None:
-    """Pack the demo's cities next to its page, so that the wheel contains them."""
-    source = ROOT / "server/cli/demo_data.py"
-    target = STATIC / "places.json.gz"
-    pack: list[str | Path] = [VENV_PYTHON, "-c", "from sharelite.cli.demo_data import pack; pack()"]
-    step("places", digest([source, ROOT / "pyproject.toml"]), [target], lambda: run(pack, "packing the demo's cities"))
+def pack_demo_data() -> None:
+    """Pack the demo's data next to its page, so that the wheel contains them."""
+    sources = digest([*ROOT.glob("demo/data/*.py"), ROOT / "pyproject.toml"])
+    target = STATIC / "demo-operations.json.gz"
+    pack: list[str | Path] = [VENV_PYTHON, "-m", "demo.data.pack", target]
+    step("demo-data", sources, [target], lambda: run(pack, "packing the demo's data"))
 
 
 def build_documentation() -> None:

@@ -27,7 +27,7 @@ BUILT = (
     "server/static/console/index.html",
     "server/static/demo/index.html",
     "server/static/docs/index.html",
-    "server/static/places.json.gz",
+    "server/static/demo-operations.json.gz",
 )
 
 

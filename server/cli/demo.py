@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import gzip
 import os
 import socket
 import sys
 import webbrowser
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 import click
+import msgspec
 from rich.console import Console
 from rich.markup import escape
 from rich.progress import MofNCompleteColumn
@@ -19,14 +21,11 @@ from .. import logs
 from ..api.http.static_pages import STATIC, ClientNotBuilt
 from ..app import Sharelite, create_app
 from ..catalog.catalog import Catalog
-from ..model import Edit, Mutation
+from ..model import Edit, Mutation, Operation
 from ..platforms import system
-from ..project.project import Project
 from ..schema.contract import Contract
 from ..schema.contract_files import SUFFIX, read
 from .command_failed import CommandFailed
-from .demo_data import CITIES, Cities, batches, operations
-from .demo_places import SCENE
 from .http_server import HttpServer, uvicorn_config
 from .progress import progress_bar
 from .serve import PORT, bind_socket, data_directory_errors
@@ -40,7 +39,8 @@ CONTRACT_FILES = (
     Path(__file__).parents[2] / "contracts" / f"{CONTRACT}{SUFFIX}",
     STATIC / "demo" / f"{CONTRACT}{SUFFIX}",
 )
-IS_LOADED = "SELECT 1 FROM scene WHERE title = ?"
+#: Written by demo/data/pack.py during the installation.
+OPERATIONS_FILE = "demo-operations.json.gz"
 
 
 @click.command()
@@ -82,33 +82,47 @@ def demo(data: Path, port: int, browser: bool | None) -> None:
 async def _serve(app: Sharelite, listener: socket.socket, ready: Callable[[], None]) -> None:
     """Open the data directory and load the demo data before the server accepts connections."""
     async with app.running():
-        await create_demo_project(app.state.backend.catalog)
+        await create_demo_project(app.state.backend.catalog, packaged_operations())
         server = HttpServer(uvicorn_config(app, app.schedule, lifespan="off"), ready, app.disconnect_clients)
         await server.serve(sockets=[listener])
 
 
-async def create_demo_project(catalog: Catalog, cities: int = CITIES) -> str:
-    """Create the demo project, or complete one that an interrupted run left. Returns its id. Raises CommandFailed,
-    CitiesMissing."""
-    contract = packaged_contract()
-    await catalog.contracts.put(CONTRACT, contract.document, BY)
+async def create_demo_project(catalog: Catalog, operations: Sequence[Operation]) -> str:
+    """Create the demo project, or complete one that an interrupted run left. Returns its id. Raises CommandFailed."""
+    await catalog.contracts.put(CONTRACT, packaged_contract().document, BY)
     record = catalog.projects.by_name(PROJECT) or await catalog.create(PROJECT, CONTRACT, BY)
     async with catalog.hold(record.id) as project:
-        if not await project.read(lambda connection: connection.execute(IS_LOADED, (SCENE["title"],)).fetchall()):
-            await load(project, Cities(cities))
+        for batch in batches_to_load(operations, project.version):
+            outcome = await project.mutate(Mutation(BY, Edit(batch), tag="load"))
+            if outcome.rejection is not None:
+                raise CommandFailed(f"the demo's data was rejected: {outcome.rejection.message}")
     return record.id
 
 
-async def load(project: Project, cities: Cities) -> None:
-    """Write all data with mutations of 1,000 rows. Safe to repeat: existing rows are updated."""
-    all_operations = list(operations(cities))
+def batches_to_load(operations: Sequence[Operation], version: int) -> Iterator[tuple[Operation, ...]]:
+    """The batches for a project at this version, with a progress bar; none if it is loaded.
+
+    Version 1 is the empty project, and each batch adds one. A batch that is loaded again changes nothing.
+    """
+    starts = range(0, len(operations), BATCH)
+    if version > len(starts):
+        return
     with progress_bar(MofNCompleteColumn()) as bar:
-        task = bar.add_task("Loading places", total=len(all_operations))
-        for part in batches(all_operations, BATCH):
-            outcome = await project.mutate(Mutation(BY, Edit(part), tag="load"))
-            if outcome.rejection is not None:
-                raise CommandFailed(f"the demo's data was rejected: {outcome.rejection.message}")
-            bar.advance(task, len(part))
+        task = bar.add_task("Loading places", total=len(operations))
+        for start in starts:
+            batch = tuple(operations[start : start + BATCH])
+            yield batch
+            bar.advance(task, len(batch))
+
+
+def packaged_operations() -> list[Operation]:
+    """Raises ClientNotBuilt."""
+    try:
+        packed = (STATIC / OPERATIONS_FILE).read_bytes()
+    except FileNotFoundError as error:
+        raise ClientNotBuilt("the demo's data") from error
+    rows = msgspec.json.decode(gzip.decompress(packed))
+    return [Operation(op, table, tuple(key), values) for op, table, key, values in rows]
 
 
 def packaged_contract() -> Contract:

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from sharelite.cli.demo import BATCH, CONTRACT, PROJECT
-from sharelite.cli.demo_data import Cities, batches, operations
+from sharelite.cli.demo import CONTRACT, PROJECT
 from tests.browser.conftest import Open
 from tests.support.cluster_processes import ClusterProcesses, cluster_processes
 from tests.support.cluster_workload import wait_until_converged
+from tests.support.demo_data import demo_operations
 from tests.support.scene_editor import Scene
 from tests.support.server_process import ROOT
 
@@ -22,9 +22,8 @@ def cluster(tmp_path: Path) -> Iterator[ClusterProcesses]:
         leader = made.leader()
         leader.wait_for_path(f"/v1/contracts/{CONTRACT}")
         project = leader.create(PROJECT, CONTRACT)
-        for part in batches(list(operations(Cities(300))), BATCH):
-            rows = [[each.op, each.table, list(each.key), dict(each.values)] for each in part]
-            assert made["a"].request("POST", f"/v1/projects/{project}/mutations", {"changes": rows})[0] == 200
+        rows = [[each.op, each.table, list(each.key), dict(each.values)] for each in demo_operations(300)]
+        assert made["a"].request("POST", f"/v1/projects/{project}/mutations", {"changes": rows})[0] == 200
         yield made
 
 
