@@ -40,8 +40,6 @@ from .catalog.text_compaction import TextCompaction
 from .cluster.cluster_config import ClusterConfig
 from .cluster.node_links import NodeLinks
 from .cluster.raft_port import RaftPort
-from .cluster.replication.cluster_node import ClusterNode
-from .cluster.replication.joining import resolve_identity
 from .cluster.single_node import SingleNode
 from .config import LOOPBACK_HOSTS, BackupPolicy, Limits, Settings, SnapshotPolicy
 from .errors import ShareliteError, Unavailable
@@ -50,6 +48,8 @@ from .model import Commit, Result, Statement
 from .project.isolated_validation import validate_in_query_processes
 from .project.queries import QueryProcesses
 from .project.worker_pool import Workers
+from .replication.cluster_node import ClusterNode
+from .replication.joining import resolve_identity
 from .schema.contract import Contract
 from .schema.contract_files import SUFFIX, read
 from .storage.directory_lock import DirectoryLock

@@ -20,7 +20,7 @@ SERVER_LAYERS: Layers = (
     ("__main__", "cli"),
     ("app",),
     ("api",),
-    ("cluster/replication",),
+    ("replication",),
     ("transfer", "backup"),
     ("catalog",),
     ("project", "auth", "tokens"),

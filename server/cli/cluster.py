@@ -111,7 +111,7 @@ def leave(data: Path, without_others: bool, yes: bool) -> None:
     If the cluster has permanently lost its majority, --without-others makes the node of DATA the only member. It may
     lack the most recent commits, so choose the node with the newest data. You can add other nodes again later.
     """
-    from ..cluster.replication import leaving
+    from ..replication import leaving
 
     files = Files()
     with DirectoryLock(data):

@@ -22,14 +22,14 @@ from sharelite.catalog.local_replicas import LocalReplicas
 from sharelite.catalog.project_folders import CATALOG_ID, FilesNotHere, ProjectFolders
 from sharelite.cluster.apply_queue import ApplyQueue
 from sharelite.cluster.record_payload import ProposedEntry
-from sharelite.cluster.replication import catch_up, file_copies
-from sharelite.cluster.replication.catch_up import CatchUp
-from sharelite.cluster.replication.file_copies import FileCopies
-from sharelite.cluster.replication.peer_snapshots import PeerSnapshots
-from sharelite.cluster.replication.replicated_catalog import ReplicatedCatalog
 from sharelite.cluster.single_node import SingleNode
 from sharelite.errors import Damaged, DiskFull, NotLeading
 from sharelite.project.project import Project
+from sharelite.replication import catch_up, file_copies
+from sharelite.replication.catch_up import CatchUp
+from sharelite.replication.file_copies import FileCopies
+from sharelite.replication.peer_snapshots import PeerSnapshots
+from sharelite.replication.replicated_catalog import ReplicatedCatalog
 from sharelite.storage.files import Files
 from sharelite.storage.snapshots.manifest import CHUNK
 from sharelite.storage.snapshots.snapshot_store import SnapshotStores

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from sharelite.cluster.replication.catch_up import PAGE_BYTES
+from sharelite.replication.catch_up import PAGE_BYTES
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.pipeline_internals import PipelineInternals
 from tests.support.replicas import (

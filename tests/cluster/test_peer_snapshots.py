@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from sharelite.cluster.replication import peer_snapshots
+from sharelite.replication import peer_snapshots
 from tests.cluster.test_identical_snapshots import NO_AUTOMATIC_SNAPSHOTS
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.replicas import take_offline, texts, write

@@ -12,7 +12,7 @@ from click.testing import CliRunner, Result
 from sharelite.__main__ import sharelite
 from sharelite.cli.cluster import describe_losses
 from sharelite.cli.command_failed import CommandFailed
-from sharelite.cluster.replication import divergence
+from sharelite.replication import divergence
 from tests.cluster.test_catch_up import assert_same_everywhere, restart_wiped
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.pipeline_internals import PipelineInternals

@@ -12,7 +12,7 @@ from typing import Any
 
 from sharelite.app import InCluster, Sharelite, create_app
 from sharelite.cluster.cluster_config import ClusterConfig, NodeAddress
-from sharelite.cluster.replication.cluster_node import ClusterNode
+from sharelite.replication.cluster_node import ClusterNode
 from tests.support.free_ports import free_port
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.server_thread import NOTES, TIMEOUT, ServerThread

@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from sharelite.cluster.replication.divergence import Divergence
 from sharelite.project.project import Project
+from sharelite.replication.divergence import Divergence
 from tests.support.in_process_cluster import InProcessCluster
 from tests.support.pipeline_internals import PipelineInternals
 from tests.support.waiting import wait_for

@@ -28,8 +28,8 @@ if TYPE_CHECKING:
     from ...catalog.catalog import Catalog
     from ...catalog.catalog_records import ContractRecord, ProjectRecord
     from ...catalog.text_compaction import TextCompaction
-    from ...cluster.replication.cluster_node import ClusterNode
     from ...project.project import Project
+    from ...replication.cluster_node import ClusterNode
     from ...transfer.export_service import ExportService
     from ...transfer.import_service import ImportService
 

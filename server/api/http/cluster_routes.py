@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING, Literal
 
 from msgspec import UNSET, Struct, UnsetType, convert
 
-from ...cluster.replication.replica_choice import ReplicaState
 from ...errors import BadRequest, ShareliteError
+from ...replication.replica_choice import ReplicaState
 from .api_route import RouteCall
 from .backend import Backend
 
 if TYPE_CHECKING:
-    from ...cluster.replication.cluster_node import ClusterNode
+    from ...replication.cluster_node import ClusterNode
 
 
 class NotClustered(ShareliteError):

@@ -20,13 +20,13 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from ...auth import Identity
 from ...cluster.forwarding import WrongNode
-from ...cluster.replication.forwarded_requests import forward_to_leader
 from ...errors import ShareliteError, TooLarge
+from ...replication.forwarded_requests import forward_to_leader
 from . import error_responses, request_body
 from .backend import IDENTITY, Backend
 
 if TYPE_CHECKING:
-    from ...cluster.replication.cluster_node import ClusterNode
+    from ...replication.cluster_node import ClusterNode
 
 SAFE_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
 #: Request headers that routes use.

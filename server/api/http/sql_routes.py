@@ -10,11 +10,11 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from ...auth import rate_limit_key
-from ...cluster.replication.forwarded_requests import FROM_WEBSOCKET, forward_to_leader
 from ...errors import BadRequest, MutationOutcomeUnknown, ShareliteError, Unavailable
 from ...model import MutationId, Outcome
 from ...project import project_sql
 from ...project.interactive_transactions import InteractiveTransaction, allowed_mode, resolve_lost_commit
+from ...replication.forwarded_requests import FROM_WEBSOCKET, forward_to_leader
 from ...sql import sql_requests
 from ...sql.transaction_lease import WRITING, LeaseExpired
 from . import error_responses, request_body
@@ -24,8 +24,8 @@ from .responses import Stream, json_response, prefetch_first
 if TYPE_CHECKING:
     from ...auth import Identity, Role
     from ...catalog.catalog_records import ProjectRecord
-    from ...cluster.replication.cluster_node import ClusterNode
     from ...project.project import Project
+    from ...replication.cluster_node import ClusterNode
     from .backend import Backend
 
 NDJSON = "application/x-ndjson"

@@ -9,14 +9,14 @@ from urllib.parse import quote
 
 import msgspec
 
-from ...cluster.replication.forwarded_requests import FROM_WEBSOCKET, JSON, forward_to_leader
 from ...errors import MutationOutcomeUnknown, NotProcessed, ShareliteError, Unavailable
+from ...replication.forwarded_requests import FROM_WEBSOCKET, JSON, forward_to_leader
 from ...sql.sql_requests import Mode
 from ...sql.transaction_lease import LeaseExpired
 
 if TYPE_CHECKING:
     from ...auth import Identity
-    from ...cluster.replication.cluster_node import ClusterNode
+    from ...replication.cluster_node import ClusterNode
 
 #: Time limit for a rollback on the leader. Afterwards the transaction times out there.
 ROLLBACK_SECONDS = 5.0

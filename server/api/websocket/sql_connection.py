@@ -32,8 +32,8 @@ from .remote_transaction import LeaderClient, RemoteRejection, RemoteTransaction
 
 if TYPE_CHECKING:
     from ...catalog.catalog import Catalog
-    from ...cluster.replication.cluster_node import ClusterNode
     from ...project.project import Project
+    from ...replication.cluster_node import ClusterNode
 
 logger = logging.getLogger(__name__)
 #: Requests that are received while another one is processed.

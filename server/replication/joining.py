@@ -11,10 +11,10 @@ import logging
 from pathlib import Path
 from typing import Any
 
-from ...storage.files import Files
-from ...storage.node_identity import NodeIdentity, update_identity
-from ..cluster_config import ClusterConfig
-from ..node_links import NodeLinks, RemoteError, Unreachable
+from ..cluster.cluster_config import ClusterConfig
+from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
+from ..storage.files import Files
+from ..storage.node_identity import NodeIdentity, update_identity
 
 logger = logging.getLogger(__name__)
 

@@ -15,12 +15,12 @@ from pathlib import Path
 from typing import Any
 from weakref import WeakValueDictionary
 
-from ...errors import NotFound, Unavailable
-from ...platforms import system
-from ...storage.files import Files
-from ...storage.snapshots.manifest import Manifest, SnapshotHash, decode
-from ...storage.snapshots.snapshot_store import BASE_SNAPSHOT
-from ..node_links import NodeLinks, RemoteError, Unreachable
+from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
+from ..errors import NotFound, Unavailable
+from ..platforms import system
+from ..storage.files import Files
+from ..storage.snapshots.manifest import Manifest, SnapshotHash, decode
+from ..storage.snapshots.snapshot_store import BASE_SNAPSHOT
 
 logger = logging.getLogger(__name__)
 

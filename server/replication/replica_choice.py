@@ -14,11 +14,11 @@ import apsw
 import msgspec
 from msgspec import Struct
 
-from ...catalog.catalog import Catalog
-from ...catalog.project_folders import ReplicaFiles
-from ...errors import NotProcessed, Quarantined, ShareliteError
-from ..cluster_replicator import ClusterReplicator
-from ..node_links import NodeLinks, RemoteError, Unreachable
+from ..catalog.catalog import Catalog
+from ..catalog.project_folders import ReplicaFiles
+from ..cluster.cluster_replicator import ClusterReplicator
+from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
+from ..errors import NotProcessed, Quarantined, ShareliteError
 
 logger = logging.getLogger(__name__)
 

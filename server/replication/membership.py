@@ -11,14 +11,14 @@ from typing import Any
 
 import msgspec
 
-from ...catalog.catalog import Catalog
-from ...catalog.catalog_records import NodeRecord
-from ...errors import NotProcessed, ShareliteError
-from ...storage.files import Files
-from ..cluster_replicator import ClusterReplicator
-from ..forwarding import WrongNode
-from ..node_links import NodeLinks, NotReady, RemoteError, Unreachable
-from ..raft_port import Member, RaftNotLeader
+from ..catalog.catalog import Catalog
+from ..catalog.catalog_records import NodeRecord
+from ..cluster.cluster_replicator import ClusterReplicator
+from ..cluster.forwarding import WrongNode
+from ..cluster.node_links import NodeLinks, NotReady, RemoteError, Unreachable
+from ..cluster.raft_port import Member, RaftNotLeader
+from ..errors import NotProcessed, ShareliteError
+from ..storage.files import Files
 from .replicated_catalog import ReplicatedCatalog
 
 logger = logging.getLogger(__name__)

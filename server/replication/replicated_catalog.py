@@ -15,14 +15,14 @@ from typing import Any
 import apsw
 import msgspec
 
-from ...catalog.catalog import Catalog
-from ...catalog.catalog_records import ContractRecord, NodeRecord, ProjectRecord, record_fields
-from ...catalog.project_folders import CATALOG_ID, FilesNotHere
-from ...errors import Damaged, MutationOutcomeUnknown, NotLeading, NotWritable, Quarantined, ShareliteError
-from ...model import Change
-from ...project.project import Project
-from ...sync.wire_format import decode_commit
-from ..cluster_replicator import ClusterReplicator
+from ..catalog.catalog import Catalog
+from ..catalog.catalog_records import ContractRecord, NodeRecord, ProjectRecord, record_fields
+from ..catalog.project_folders import CATALOG_ID, FilesNotHere
+from ..cluster.cluster_replicator import ClusterReplicator
+from ..errors import Damaged, MutationOutcomeUnknown, NotLeading, NotWritable, Quarantined, ShareliteError
+from ..model import Change
+from ..project.project import Project
+from ..sync.wire_format import decode_commit
 
 logger = logging.getLogger(__name__)
 #: First and longest pause between attempts, in seconds; it doubles each time.

@@ -13,13 +13,13 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
-from ...catalog.catalog import Catalog
-from ...catalog.project_folders import CATALOG_ID, FilesNotHere
-from ...errors import NotFound, Quarantined, ShareliteError
-from ...project.snapshot_publisher import NotPublished
-from ..cluster_replicator import ClusterReplicator
-from ..node_links import NodeLinks, RemoteError, Unreachable
-from ..replica_vote import BUILD_BYTES, Digests, ReplicaVote, vote
+from ..catalog.catalog import Catalog
+from ..catalog.project_folders import CATALOG_ID, FilesNotHere
+from ..cluster.cluster_replicator import ClusterReplicator
+from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
+from ..cluster.replica_vote import BUILD_BYTES, Digests, ReplicaVote, vote
+from ..errors import NotFound, Quarantined, ShareliteError
+from ..project.snapshot_publisher import NotPublished
 from .catch_up import COPYING, CatchUp, NodeBehind
 from .replica_choice import ReplicaChoice
 

@@ -12,10 +12,10 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from ...errors import Damaged, NotFound, Unavailable
-from ...storage.snapshots.manifest import CHUNK, Manifest, Snapshot, decode, encode
-from ...storage.snapshots.snapshot_store import SnapshotStores
-from ..node_links import NodeLinks, RemoteError, Unreachable
+from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
+from ..errors import Damaged, NotFound, Unavailable
+from ..storage.snapshots.manifest import CHUNK, Manifest, Snapshot, decode, encode
+from ..storage.snapshots.snapshot_store import SnapshotStores
 
 logger = logging.getLogger(__name__)
 

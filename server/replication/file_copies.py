@@ -18,17 +18,17 @@ from typing import Any, NamedTuple
 
 import apsw
 
-from ...errors import Damaged, NotFound, ShareliteError
-from ...project.project import Project
-from ...storage.files import Files
-from ...storage.snapshots.manifest import CHUNK, Manifest, decode, encode
-from ...sync import digests
-from ...sync.apply_changes import POSITION
-from ...sync.log_entry import LogRecord
-from ...sync.log_recovery import decode_base
-from ...sync.project_log import ProjectLog
-from ...sync.stored_tables import read_tables
-from ..node_links import NodeLinks, RemoteError, Unreachable
+from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
+from ..errors import Damaged, NotFound, ShareliteError
+from ..project.project import Project
+from ..storage.files import Files
+from ..storage.snapshots.manifest import CHUNK, Manifest, decode, encode
+from ..sync import digests
+from ..sync.apply_changes import POSITION
+from ..sync.log_entry import LogRecord
+from ..sync.log_recovery import decode_base
+from ..sync.project_log import ProjectLog
+from ..sync.stored_tables import read_tables
 from .peer_snapshots import CHUNKS_PER_ANSWER
 
 logger = logging.getLogger(__name__)

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from ...auth import Identity
-from ..forwarding import ANSWER_SECONDS, ForwardedError
-from ..node_links import RemoteError
+from ..auth import Identity
+from ..cluster.forwarding import ANSWER_SECONDS, ForwardedError
+from ..cluster.node_links import RemoteError
 
 if TYPE_CHECKING:
     from .cluster_node import ClusterNode

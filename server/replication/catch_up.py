@@ -16,17 +16,17 @@ from typing import Any
 
 import msgpack
 
-from ...catalog.catalog import Catalog
-from ...catalog.project_folders import CATALOG_ID, FilesNotHere
-from ...errors import NotFound, NotProcessed, Quarantined, ShareliteError, Unavailable
-from ...project.project import Project
-from ...storage.files import Files
-from ...sync.digests import START, chain
-from ...sync.project_log import LogPosition, read_records
-from ..apply_queue import ApplyQueue
-from ..cluster_replicator import ClusterReplicator
-from ..node_links import NodeLinks, RemoteError, Unreachable
-from ..record_payload import DIGEST_BYTES, ProposedEntry
+from ..catalog.catalog import Catalog
+from ..catalog.project_folders import CATALOG_ID, FilesNotHere
+from ..cluster.apply_queue import ApplyQueue
+from ..cluster.cluster_replicator import ClusterReplicator
+from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
+from ..cluster.record_payload import DIGEST_BYTES, ProposedEntry
+from ..errors import NotFound, NotProcessed, Quarantined, ShareliteError, Unavailable
+from ..project.project import Project
+from ..storage.files import Files
+from ..sync.digests import START, chain
+from ..sync.project_log import LogPosition, read_records
 from .file_copies import CopyRequest, FileCopies
 from .replicated_catalog import ReplicatedCatalog
 

@@ -14,17 +14,17 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from ...catalog.catalog import Catalog
-from ...catalog.catalog_records import NodeRecord
-from ...catalog.project_folders import CATALOG_ID
-from ...errors import MutationOutcomeUnknown, NotFound, NotLeading, NotProcessed, ShareliteError, Unavailable
-from ...project.worker_pool import WorkerPool
-from ...storage.files import Files
-from ..cluster_config import ClusterConfig
-from ..cluster_replicator import ClusterReplicator
-from ..forwarding import ForwardedError, Forwarding, WrongNode
-from ..node_links import NOT_AUTHENTICATED, NodeLinks, RemoteError, Unreachable
-from ..raft_port import RaftNotLeader, RaftPort, RaftRole
+from ..catalog.catalog import Catalog
+from ..catalog.catalog_records import NodeRecord
+from ..catalog.project_folders import CATALOG_ID
+from ..cluster.cluster_config import ClusterConfig
+from ..cluster.cluster_replicator import ClusterReplicator
+from ..cluster.forwarding import ForwardedError, Forwarding, WrongNode
+from ..cluster.node_links import NOT_AUTHENTICATED, NodeLinks, RemoteError, Unreachable
+from ..cluster.raft_port import RaftNotLeader, RaftPort, RaftRole
+from ..errors import MutationOutcomeUnknown, NotFound, NotLeading, NotProcessed, ShareliteError, Unavailable
+from ..project.worker_pool import WorkerPool
+from ..storage.files import Files
 from .base_files import BaseFiles
 from .catch_up import CatchUp
 from .divergence import RETRY_SECONDS, Divergence
