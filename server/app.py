@@ -375,6 +375,7 @@ class Sharelite(Starlette):
             await node.flush_journal()
             await node.replicated_catalog.close()
             await node.divergence.close()
+            await node.snapshot_copies.close()
             await catalog.close()
             await node.close()
 

@@ -27,7 +27,7 @@ from ..storage.files import Files
 from ..storage.object_store import ObjectNotFound, ObjectStore, in_parallel
 from ..storage.project_databases import ProjectDatabases
 from ..sync import digests
-from ..sync.apply_changes import POSITION
+from ..sync.apply_changes import POSITION, DatabaseWriter, Mismatch
 from ..sync.log_entry import LogRecord
 from ..sync.log_recovery import catch_up_with_log, decode_base
 from ..sync.project_log import ProjectLog
@@ -190,7 +190,7 @@ class Restorer:
                     f"project {name!r} has no version {point.version} in the backup; the newest is {version}"
                 )
             snapshot, unreadable = self._restore_rows(databases, log, snapshots)
-            apply = catch_up_with_log(databases, log)
+            apply = self._apply_log(databases, log)
             if not snapshot and apply.position.seq:
                 logger.info("project %s: rebuilding the rows from the whole log", name)
             for path in folder.glob("data.db.damaged-*"):  # a snapshot that does not match the log
@@ -202,6 +202,17 @@ class Restorer:
             return RestoreResult(version, log.position.seq, snapshot, unreadable)
         finally:
             databases.close()
+
+    def _apply_log(self, databases: ProjectDatabases, log: ProjectLog) -> DatabaseWriter:
+        """Bring the rows to the end of the log. Raises Unrestorable, with the newest version that can be restored."""
+        try:
+            return catch_up_with_log(databases, log)
+        except Mismatch as problem:
+            version = DatabaseWriter(databases.writer(), log.project, log.epoch).position.version
+            advice = f"; version {version} can" if version else ""
+            raise Unrestorable(
+                f"project {self._index.name!r}: {problem}: versions from {version + 1} on cannot be restored{advice}"
+            ) from problem
 
     def _rows(self) -> Iterator[LogRow]:
         before = digests.START

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from msgspec import Struct
 from msgspec.structs import replace
 
-from ..sync.log_entry import LogEntry, LogRecord, decode, encode, entry_time, join, part_count
+from ..sync.log_entry import LogRecord, decode, encode, entry_time, join, part_count
 from .log_segments import LogRow, to_record
 
 
@@ -39,7 +39,7 @@ def records_up_to(rows: Iterable[LogRow], point: RestorePoint) -> Iterator[LogRe
             cut = _truncate(entry, point.version)
             yield from (*dropped, *cut) if cut else ()
             return
-        yield from (*dropped, *map(_without_build, entry))
+        yield from (*dropped, *entry)
 
 
 def _truncate(records: list[LogRecord], version: int) -> list[LogRecord]:
@@ -56,14 +56,3 @@ def _truncate(records: list[LogRecord], version: int) -> list[LogRecord]:
     values = tuple([value for value in entry.long_values if value.commit < len(commits)])
     entry = replace(entry, long_values=values, pieces=entry.pieces[: values[-1].piece_count if values else 0])
     return encode(replace(entry, seq=records[0].seq, commits=commits, outcomes=tuple(outcomes)))
-
-
-def _without_build(row: LogRecord) -> LogRecord:
-    """Remove the SQLite build from a `published` entry. Snapshots of the new epoch have other bytes, so no node must
-    compare them."""
-    if row.kind != "published":
-        return row
-    entry: LogEntry = decode(row.body)
-    assert entry.snapshot is not None, "a `published` entry names a snapshot"
-    (stripped,) = encode(replace(entry, snapshot=replace(entry.snapshot, build=b"")))
-    return stripped

@@ -8,7 +8,7 @@ from ..project.project import Project
 from ..project.worker_pool import Workers
 from ..storage.project_summaries import ProjectSummaries
 from .open_projects import OpenProjects
-from .project_folders import CATALOG_ID, ProjectFolders, ReplicaFiles
+from .project_folders import CATALOG_ID, ProjectFolders
 from .project_index import ProjectIndex
 
 
@@ -49,18 +49,6 @@ class LocalReplicas:
         """Open a project to apply what the cluster has delivered. It may still be being created."""
         async with self._open_projects.hold(project):
             pass
-
-    async def describe(self, project: str) -> ReplicaFiles:
-        """Describe this node's files of a project, whether it is open or not. Raises apsw errors if they cannot be
-        read."""
-        return await self._workers.run_on_pipeline_thread(self._folders.describe, project)
-
-    async def accept(self, project: str, error: ShareliteError) -> None:
-        """Accept the rows of a project as correct, and reopen it. Waiting clients get `error`.
-        Raises Quarantined if the project still differs."""
-        self._folders.accept(project)
-        await self._open_projects.retire(project, error)
-        await self.apply_delivered(project)
 
     async def withdraw(self, project: str, why: str) -> None:
         """Mark a project's replica as out of service, durably."""

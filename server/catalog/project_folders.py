@@ -8,10 +8,8 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 import apsw
-from msgspec import Struct
 
 from ..cluster.apply_queue import ApplyQueue
 from ..errors import Damaged, NotFound, Unavailable
@@ -32,9 +30,9 @@ from ..storage.project_databases import HISTORY_LOST_MARKER, ProjectDatabases
 from ..storage.project_summaries import ProjectSummary
 from ..storage.snapshots.manifest import Manifest, encode
 from ..storage.snapshots.snapshot_store import FOLDER, SnapshotStores
-from ..sync.apply_changes import POSITION, DatabaseWriter, errors_as_mismatch, has_wrong_content
+from ..sync.apply_changes import has_wrong_content
 from ..sync.named_versions import list_named_versions
-from ..sync.project_log import ProjectLog, last_commit_time, last_position, published_snapshots, read_entries
+from ..sync.project_log import last_commit_time, published_snapshots, read_entries
 from ..sync.server_functions import ServerFunction
 from .catalog_records import CONTRACT
 
@@ -59,20 +57,6 @@ class FilesNotHere(Unavailable):
         super().__init__(f"project {project} is not on this node yet")
 
 
-class ReplicaFiles(Struct, frozen=True):
-    """The state of a project's files. `seq`, `version`, `log`: position and digest of the log; `rows`, `rows_seq`:
-    digest of the rows, and the log entry up to which they are applied; `size`: bytes of data.db; `updated`: last
-    commit, Unix time in ms."""
-
-    seq: int
-    version: int
-    log: str
-    rows: str
-    rows_seq: int
-    size: int
-    updated: int
-
-
 class ProjectFolders:
     """The project folders in a data directory. In its methods, `apply_queue` has the entries that the cluster delivers
     for a project; it is None on a single node."""
@@ -94,7 +78,6 @@ class ProjectFolders:
         self._functions = functions
         self._leader = leader
         self._snapshot_stores = snapshot_stores
-        self._accepted: set[str] = set()
         #: Projects that had a `HISTORY_LOST_MARKER`. A restore or an operator may have removed it since.
         self._history_lost: set[str] = set()
 
@@ -257,10 +240,6 @@ class ProjectFolders:
         elif project == CATALOG_ID and first is not None and first.seq == 1:
             self._remove_if_empty(databases)  # this node may have tried to create it too, with another epoch
         self._files.make_folder(databases.data_path.parent)
-        if project in self._accepted:
-            self._accepted.discard(project)
-            _accept_rows(databases)
-            self._delete_snapshots(databases)
         pipeline = self._new_pipeline(databases, "" if first is None else first.epoch, apply_queue)
         try:
             if apply_queue is not None:
@@ -328,7 +307,10 @@ class ProjectFolders:
         self.close_and_rename(project, ".diverged")
         databases = self._databases(project)
         self._files.make_folder(databases.data_path.parent)
-        self._delete_snapshots(databases)
+        with system.replacing(databases.data_path.parent):
+            self._files.remove_folder(databases.data_path.parent / FOLDER)
+        self._files.sync_folder(databases.data_path.parent)
+        self._snapshot_stores.remove(project)
 
     def withdraw(self, project: str, why: str) -> None:
         """Mark a replica as out of service, durably."""
@@ -366,29 +348,6 @@ class ProjectFolders:
         databases.dirty_pages.invalidate()
         databases.delete_search()
         self._files.remove(databases.damage_marker)
-
-    def describe(self, project: str) -> ReplicaFiles:
-        """Describe the files of a project, open or not. Raises apsw errors if they cannot be read."""
-        databases = self._databases(project)
-        with self._files.reading_log(self._folder(project)) as log, closing(databases.data("read")) as data:
-            position = last_position(log)
-            row: Any = data.execute(POSITION).fetchone()
-            seq, _, _, rows = row
-            return ReplicaFiles(
-                position.seq, position.version, position.digest[:16].hex(), rows.hex(), int.from_bytes(seq, "big"),
-                databases.size(), last_commit_time(log),
-            )  # fmt: skip
-
-    def accept(self, project: str) -> None:
-        """Accept the rows as correct when the project is next opened. Its snapshots are deleted, because they may
-        differ."""
-        self._accepted.add(project)
-
-    def _delete_snapshots(self, databases: ProjectDatabases) -> None:
-        with system.replacing(databases.data_path.parent):
-            self._files.remove_folder(databases.data_path.parent / FOLDER)
-        self._files.sync_folder(databases.data_path.parent)
-        self._snapshot_stores.remove(databases.project)
 
     def abandon_catalog(self) -> None:
         """Set the catalog's files aside at the next start."""
@@ -442,10 +401,7 @@ class ProjectFolders:
         contract = Contract.parse(databases.contract())
         pipeline.set_contract(contract)
         stores = self._snapshot_stores
-        publisher = Publisher(
-            pipeline, databases, stores.of(databases.project), stores.chunks, stores.chunk_maker,
-            in_cluster=apply_queue is not None,
-        )  # fmt: skip
+        publisher = Publisher(pipeline, databases, stores.of(databases.project), stores.chunks, stores.chunk_maker)
         publisher.recover()
         return Project(pipeline, databases, self._workers, contract, publisher, self._leader, apply_queue)
 
@@ -461,17 +417,3 @@ def _check_version(databases: ProjectDatabases, version: int) -> None:
         raise Damaged(
             str(databases.log_path), "contains no version of the project; restore the project from its backup"
         )
-
-
-def _accept_rows(databases: ProjectDatabases) -> None:
-    """Accept the current rows as the correct result of the log, although they differ. Only an operator should decide
-    this. Call it before the project is opened. Raises Mismatch if there are no rows."""
-    try:
-        with errors_as_mismatch("its rows cannot be accepted"):
-            databases.resync()
-            log = ProjectLog(databases.log(), databases.project, "", str(databases.log_path))
-            writer = DatabaseWriter(databases.writer(), log.project, log.epoch)
-            writer.accept(max(log.position, writer.position))
-            databases.truncate_wal()
-    finally:
-        databases.close()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -36,7 +35,6 @@ def cluster(context: click.Context, url: str, token: str | None) -> None:
       sharelite serve data --host 0.0.0.0 --keys keys.json --cluster nodes/a.toml
       sharelite cluster add nodes/a.toml d=10.0.0.4
       sharelite cluster --url http://10.0.0.1:8080 status
-      sharelite cluster --url http://10.0.0.1:8080 replicas "Harbour plan"
     """
     context.obj = context.with_resource(RemoteServer(url, token))
 
@@ -182,81 +180,6 @@ def transfer(server: RemoteServer, node: str | None) -> None:
     """Transfer leadership to NODE, or to the most up-to-date follower."""
     response: Any = server.request("POST", "/v1/cluster", {"transfer": node})
     click.echo(f"{response['leader']} is now the leader.")
-
-
-@cluster.command()
-@click.argument("project")
-@click.option("--json", "as_json", is_flag=True, help="Print the JSON response of the server.")
-@pass_server
-def replicas(server: RemoteServer, project: str, as_json: bool) -> None:
-    """Compare the copies of a project on all nodes.
-
-    PROJECT is an id or name. This also works if no node can serve the project. Equal digests mean identical logs and
-    rows.
-    """
-    found = server.request("GET", f"/v1/cluster/projects/{server.project(project)['id']}")
-    if as_json:
-        click.echo(json.dumps(found, indent=2))
-        return
-    _print_replicas(found["replicas"])
-
-
-@cluster.command()
-@click.argument("project")
-@click.argument("node")
-@click.option("--yes", is_flag=True, help="Skip the confirmation.")
-@pass_server
-def choose(server: RemoteServer, project: str, node: str, yes: bool) -> None:
-    """Choose which copy of a diverged project to keep.
-
-    `/readyz` and `cluster status` list projects whose copies differ on all nodes; no node serves them. The other nodes
-    copy PROJECT (id or name) from NODE. Their old files stay in their data directories as `log.db.diverged` and
-    `data.db.diverged` until `choose` is used again.
-    """
-    id = server.project(project)["id"]
-    if not yes:
-        found = server.request("GET", f"/v1/cluster/projects/{id}")["replicas"]
-        _print_replicas(found)
-        for line in describe_losses(found, node):
-            click.echo(line)
-        click.confirm(f"Replace the copies on the other nodes with that of {node}?", abort=True)
-    server.request("POST", "/v1/cluster", {"choose": {"project": id, "node": node}})
-    click.echo(f"The other nodes are copying it from {node}. Check progress with `sharelite cluster status`.")
-
-
-def _print_replicas(found: list[dict[str, Any]]) -> None:
-    rows = []
-    for each in found:
-        if (replica := each["replica"]) is None:
-            rows.append((each["node"], *["?"] * 6))
-            continue
-        at = datetime.fromtimestamp(replica["updated"] / 1000).isoformat(" ", "seconds") if replica["updated"] else ""
-        size = f"{replica['size'] // 1024:,}"
-        rows.append(
-            (each["node"], replica["version"], replica["seq"], replica["log"][:8], replica["rows"][:8], size, at)
-        )
-    print_table(("Node", "Version", "Entry", "Log", "Rows", "KiB", "Last change"), rows)
-    for each in found:
-        if each["problem"] is not None:
-            click.echo(f"{each['node']}: {each['problem']}")
-
-
-def describe_losses(found: list[dict[str, Any]], node: str) -> list[str]:
-    """Describe what is lost if a node's copy is chosen. Raises CommandFailed if it has no readable copy."""
-    replicas = {each["node"]: each["replica"] for each in found if each["replica"] is not None}
-    if node not in replicas:
-        raise CommandFailed(f"node {node} has no readable copy of the project; choose from {', '.join(replicas)}")
-    chosen = replicas.pop(node)
-    losses = []
-    for other, replica in replicas.items():
-        if replica["version"] > chosen["version"]:
-            span = f"{chosen['version'] + 1} to {replica['version']}"
-            losses.append(f"Lost: versions {span} of node {other}, although they were acknowledged.")
-        elif replica["log"] != chosen["log"] or replica["rows"] != chosen["rows"]:
-            losses.append(f"Lost: other differences on node {other}.")
-    if chosen["rows_seq"] < chosen["seq"]:
-        losses.append(f"Not applied to the rows: entries {chosen['rows_seq'] + 1} to {chosen['seq']} of the log.")
-    return losses
 
 
 def _parse_node(node: str) -> tuple[str, str]:

@@ -27,9 +27,8 @@ class DeliveredEntry(Struct, frozen=True, gc=False):
     item: ProposedEntry
 
 
-#: Number of recent digests and snapshot hashes kept per project, for comparison with other nodes.
+#: Number of recent digests kept per project, for comparison with other nodes.
 MAX_DIGESTS = 512
-MAX_SNAPSHOTS = 16
 
 
 class ApplyQueue:
@@ -46,8 +45,6 @@ class ApplyQueue:
         self.first_unsynced: int | None = None
         #: Log digest and row digest after each recent entry, by seq.
         self._digests: OrderedDict[int, bytes] = OrderedDict()
-        #: SQLite build and hash of each recent snapshot made here, by seq; empty if the snapshot failed.
-        self._snapshots: OrderedDict[int, bytes] = OrderedDict()
         self._items: deque[DeliveredEntry] = deque()
         #: Entries that arrive while the log is fetched from another node. They follow the fetched ones.
         self._held_back: deque[DeliveredEntry] | None = None
@@ -110,27 +107,14 @@ class ApplyQueue:
             while len(self._digests) > MAX_DIGESTS:
                 self._digests.popitem(last=False)
 
-    def record_snapshot(self, seq: int, snapshot: bytes) -> None:
-        """Remember the snapshot made at an entry. Any thread."""
-        with self._lock:
-            self._snapshots[seq] = snapshot
-            while len(self._snapshots) > MAX_SNAPSHOTS:
-                self._snapshots.popitem(last=False)
-
-    def snapshot_at(self, seq: int) -> bytes | None:
-        """The snapshot made at an entry: empty if it failed, None if it is still pending. Any thread."""
-        with self._lock:
-            passed = any(recorded > seq for recorded in self._snapshots)
-            return self._snapshots.get(seq, b"" if passed else None)
-
-    def report_snapshot_divergence(self, seq: int) -> None:
-        """Start a comparison between nodes because snapshots differ. Worker thread."""
-        self._cluster.host.on_divergence(self.project, -seq)
+    def report_published(self, version: int, hash: str) -> None:
+        """Have a snapshot copied that the leader has published. Worker thread."""
+        self._cluster.host.on_published(self.project, version, hash)
 
     def digests(self) -> dict[int, bytes]:
-        """The current digests by seq, and the snapshots by negative seq. Any thread."""
+        """The current digests by seq. Any thread."""
         with self._lock:
-            return self._digests | {-seq: snapshot for seq, snapshot in self._snapshots.items() if snapshot}
+            return dict(self._digests)
 
     def pause(self, synced_index: int) -> None:
         """Drop the queue, since another node's log has the same entries, and hold back new ones until `resume`.
@@ -139,7 +123,6 @@ class ApplyQueue:
             size = self._queued_bytes()
             self._items.clear()
             self._digests.clear()
-            self._snapshots.clear()
             self._held_back = deque() if self._held_back is None else self._held_back
             self.first_unsynced = synced_index + 1
         self.wake_waiter()

@@ -95,7 +95,10 @@ class ReplicatorHost(Protocol):
         """Fetch the file that a project's log continues from. Blocks."""
 
     def on_divergence(self, project: str, seq: int) -> None:
-        """After the entry `seq` (negative: in its snapshot), a project differs from the proposer's."""
+        """After the entry `seq`, a project differs from the proposer's."""
+
+    def on_published(self, project: str, version: int, hash: str) -> None:
+        """The leader has published a snapshot."""
 
     def on_role(self, role: RaftRole) -> None: ...
 

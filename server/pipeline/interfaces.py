@@ -76,8 +76,5 @@ class Inbox(Protocol):
     def record_digests(self, seq: int, log: bytes, rows: bytes) -> None:
         """Record the digests of log and rows after an entry."""
 
-    def record_snapshot(self, seq: int, snapshot: bytes) -> None:
-        """Record the snapshot that this node made of an entry: SQLite build and hash, empty if none. Any thread."""
-
-    def report_snapshot_divergence(self, seq: int) -> None:
-        """Ask the cluster which nodes have the correct snapshot of an entry."""
+    def report_published(self, version: int, hash: str) -> None:
+        """Report that another node has published a snapshot, so that this node copies it."""

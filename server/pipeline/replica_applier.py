@@ -69,9 +69,6 @@ class ReplicaApplier:
         self._executor = executor
         self._parse = parse
         self._clear_id_cache = clear_id_cache
-        #: Called on the worker thread after an entry of another node that requests a snapshot or reports a published
-        #: one.
-        self.on_snapshot_entry: list[Callable[[LogEntry], None]] = []
         #: data.db was rebuilt because its rows differed from the cluster's, and they still differ.
         self._is_suspect = False
 
@@ -137,9 +134,8 @@ class ReplicaApplier:
             self._apply_to_data(entry, commits)
         except apsw.FullError:
             files.mark_lagging()
-        if entry is not None and entry.kind in ("publish", "published"):
-            for listener in self.on_snapshot_entry:
-                listener(entry)
+        if entry is not None and entry.snapshot is not None:
+            inbox.report_published(entry.snapshot.version, entry.snapshot.hash)
         delivered.add(() if entry is None else with_digest(entry.commits, files.log.position.digest))
         for commit in commits:
             if commit.contract is not None and self._parse is not None:

@@ -103,11 +103,6 @@ class WritePipeline:
         """The named versions in the log."""
         return self._log.named_versions()
 
-    @property
-    def on_snapshot_entry(self) -> list[Callable[[LogEntry], None]]:
-        """See `ReplicaApplier.on_snapshot_entry`."""
-        return self._replica.on_snapshot_entry
-
     def set_contract(self, contract: Contract) -> None:
         """Validate mutations against this contract from now on."""
         self._executor.set_contract(contract)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
-from typing import TYPE_CHECKING, Any, Protocol
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Protocol
 
 from ..errors import NotProcessed
 from ..model import Mutation, Outcome
@@ -47,10 +47,6 @@ class LeaderAccess(Protocol):
 
     def report_missing_files(self, project: str) -> None:
         """Report that a project has no files on this node. They are fetched unless its entries are about to arrive."""
-
-    def confirm_snapshot(self, project: str, seq: int) -> Coroutine[Any, Any, None]:
-        """Wait until a majority of the nodes has built an identical snapshot of this log entry. Raises NotPublished if
-        their snapshots differ."""
 
     def report_disk_full(self) -> None:
         """Report a full disk, so that another node takes over leadership."""

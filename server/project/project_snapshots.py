@@ -1,7 +1,7 @@
 """Creates the snapshots of an open project, one at a time. Callers that wait share the next one (SPEC I).
 
-In a cluster, each node builds the snapshot that the log asks for. It is published once a majority of the nodes has the
-same bytes (SPEC K76). Event loop's thread.
+In a cluster, the leader publishes snapshots and the other nodes copy them (SPEC K76). A follower builds its own only
+for a client that needs a newer one. Event loop's thread.
 """
 
 from __future__ import annotations
@@ -11,12 +11,9 @@ import logging
 from functools import partial
 from typing import TYPE_CHECKING
 
-import apsw
-
-from ..errors import NotLeading, ShareliteError
-from ..storage.snapshots.manifest import Snapshot
-from .project_interfaces import LeaderAccess
-from .snapshot_publisher import NotPublished, Publisher, SnapshotAgreement
+from ..errors import NotLeading
+from ..storage.snapshots.manifest import Manifest, Snapshot
+from .snapshot_publisher import Publisher
 from .worker_pool import uncancelled
 
 if TYPE_CHECKING:
@@ -26,27 +23,16 @@ logger = logging.getLogger(__name__)
 
 
 class ProjectSnapshots:
-    """`agreement` and `leader` are set in a cluster only."""
+    """The snapshots of one open project."""
 
-    def __init__(
-        self,
-        project: Project,
-        publisher: Publisher,
-        agreement: SnapshotAgreement | None = None,
-        leader: LeaderAccess | None = None,
-    ) -> None:
+    def __init__(self, project: Project, publisher: Publisher) -> None:
         self._project = project
         self._publisher = publisher
-        self._agreement = agreement
-        self._leader = leader
         self._build_lock = asyncio.Lock()
-        self._build_task: asyncio.Task[None] | None = None
-        self._confirm_task: asyncio.Task[None] | None = None
-        self._closed = False
 
     @property
     def is_busy(self) -> bool:
-        return self._build_lock.locked() or (self._agreement is not None and self._agreement.has_pending)
+        return self._build_lock.locked()
 
     def versions(self) -> list[int]:
         """The versions that have a snapshot on this node."""
@@ -75,30 +61,27 @@ class ProjectSnapshots:
             await self._project.snapshot() if newest is None or far or self._publisher.snapshots.is_damaged else newest
         )
 
-    def start_requested(self) -> None:
-        """Build the snapshot that the cluster has asked for, if any."""
-        if (
-            self._agreement is not None
-            and self._agreement.has_pending
-            and (self._build_task is None or self._build_task.done())
-        ):
-            self._build_task = asyncio.create_task(self._build_requested(self._agreement))
+    @uncancelled
+    async def add_copy(self, manifest: Manifest) -> None:
+        """Add a snapshot of another node, whose chunks are stored here. Raises OSError, Unavailable.
+
+        That node may store the same rows in other bytes, so the next snapshot built here must not reuse its chunks
+        unread.
+        """
+        project = self._project
+        async with self._build_lock:
+            async with project.exclusive():
+                await project.run_exclusive(self._publisher.discard_dirty_pages)
+            await project.readers.run(self._publisher.snapshots.add, manifest)
 
     def cancel(self) -> None:
         """Abort the snapshot that is being built, because the project is closing."""
         self._publisher.cancelled.set()
-        if self._confirm_task is not None:
-            self._confirm_task.cancel()
 
     async def close(self) -> None:
-        """Wait for running work to end, and start no more."""
+        """Wait for running work to end."""
         async with self._build_lock:
-            self._closed = True
-
-    def close_files(self) -> None:
-        """Release pending snapshots. Call it on a worker, last."""
-        if self._agreement is not None:
-            self._agreement.release_all()
+            pass
 
     async def _publish(self) -> Snapshot:
         project = self._project
@@ -114,7 +97,6 @@ class ProjectSnapshots:
             with project.readers.reporting_damage():
                 snapshot = await project.readers.run(self._publisher.build_snapshot, pinned)
             if is_leader:
-                await self._wait_for_majority(snapshot)
                 async with project.exclusive():
                     await project.append_entry(partial(self._publisher.finish, pinned, snapshot))
             await project.readers.run(self._publisher.make_available, snapshot, is_leader)
@@ -124,39 +106,3 @@ class ProjectSnapshots:
             return snapshot
         finally:
             await project.readers.run_cleanup(pinned.close)
-
-    async def _wait_for_majority(self, snapshot: Snapshot) -> None:
-        """Wait for a majority to confirm the snapshot. Raises NotPublished if other nodes have different bytes."""
-        if self._agreement is None or self._leader is None:
-            return
-        self._agreement.report_hash(snapshot)
-        self._confirm_task = asyncio.create_task(self._leader.confirm_snapshot(self._project.id, snapshot.manifest.seq))
-        try:
-            await asyncio.wait([self._confirm_task])
-            if self._confirm_task.cancelled():
-                raise NotPublished("the project is being closed")
-            self._confirm_task.result()
-        except NotPublished:
-            await self._project.readers.run_cleanup(self._publisher.snapshots.unstage, snapshot)
-            raise
-
-    async def _build_requested(self, agreement: SnapshotAgreement) -> None:
-        """Build snapshots until the cluster asks for no more."""
-        project = self._project
-        while agreement.has_pending:
-            async with self._build_lock:
-                pinned = None if self._closed else agreement.take()
-                if pinned is None:
-                    return
-                try:
-                    with project.readers.reporting_damage():
-                        snapshot = await project.readers.run(self._publisher.build_snapshot, pinned)
-                    async with project.exclusive():
-                        await project.run_exclusive(partial(agreement.stage, pinned, snapshot))
-                except (ShareliteError, apsw.Error, OSError) as problem:
-                    logger.warning(
-                        "project %s: cannot build the snapshot of entry %d: %s", project.id, pinned.seq, problem
-                    )
-                    agreement.report_failure(pinned.seq)
-                finally:
-                    await project.readers.run_cleanup(pinned.close)

@@ -7,20 +7,16 @@ crash, a snapshot is either published completely or not at all.
 from __future__ import annotations
 
 import errno
-import hashlib
 import logging
 import threading
 import time
-from collections import deque
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from typing import Any
 
 import apsw
 
-from ..cluster.replica_vote import BUILD_BYTES
-from ..errors import Damaged, MutationOutcomeUnknown, NotProcessed, ShareliteError, Unavailable
-from ..pipeline.interfaces import Inbox
+from ..errors import Damaged, MutationOutcomeUnknown, NotProcessed, Unavailable
 from ..pipeline.write_pipeline import WritePipeline
 from ..storage.checksums import PAGE_SIZE
 from ..storage.project_databases import ProjectDatabases
@@ -105,17 +101,12 @@ class Publisher:
         snapshots: Snapshots,
         chunks: ChunkStore,
         chunk_maker: ChunkMaker,
-        in_cluster: bool = False,
     ) -> None:
-        """`in_cluster`: the log entry about a staged snapshot may still arrive."""
         self.snapshots = snapshots
-        self._in_cluster = in_cluster
         self._pipeline = pipeline
         self._databases = databases
         self.chunks = chunks
         self.chunk_maker = chunk_maker
-        #: Identifies the SQLite build: another one may store the same rows in different bytes.
-        self.sqlite_build = hashlib.sha256(apsw.sqlite3_sourceid().encode()).digest()[:BUILD_BYTES]
         #: Set when the project closes, to abort running work.
         self.cancelled = threading.Event()
         self.past_snapshots = PastSnapshots(databases, snapshots, chunks, pipeline.epoch, self.cancelled)
@@ -151,8 +142,7 @@ class Publisher:
             reader = self._databases.log_reader()
             try:
                 logged = [(snapshot.seq, snapshot.hash) for snapshot in published_snapshots(reader)]
-                open_after = max((seq for seq, _ in logged), default=0) if self._in_cluster else None
-                self.snapshots.resolve_staged(logged, open_after)
+                self.snapshots.resolve_staged(logged)
             finally:
                 reader.close()
 
@@ -192,29 +182,23 @@ class Publisher:
             pinned.pin(self._pipeline.position.seq, time.time_ns() // 1_000_000)
 
     def make_available(self, snapshot: Snapshot, logged: bool) -> None:
-        """Make a snapshot available on this node. `logged`: it has a `published` entry; if not, its bytes still match
-        those of every other node at this entry. Reader thread, because renaming files can block."""
+        """Make a snapshot available on this node. `logged`: it has a `published` entry. Reader thread, because
+        renaming files can block."""
         try:
             self.snapshots.publish(snapshot, logged)
         except OSError as problem:  # a staged, logged snapshot appears with the next one, or when the project opens
             raise NotPublished(f"{problem.strerror or problem}") from problem
-
-    def pin_entry(self, seq: int, at: int) -> PinnedVersion:
-        """Pin the database right after another node's `publish` entry. Requires the pipeline. Raises Unavailable."""
-        with _read_errors():
-            pinned = PinnedVersion(self._databases)
-            try:
-                pinned.pin(seq, at)
-            except BaseException:
-                pinned.close()
-                raise
-            return pinned
 
     def reset_dirty_pages(self, pinned: PinnedVersion) -> None:
         """Track changed pages from this snapshot on, now that it is durable. Requires the pipeline."""
         if pinned.is_same_file:
             self._databases.mark_published(pinned.seq, pinned.overlay.mark)
             self.snapshots.is_damaged = False
+
+    def discard_dirty_pages(self) -> None:
+        """Make the next snapshot hash the whole database. Requires the pipeline. Raises NotPublished."""
+        with _read_errors():
+            self._databases.dirty_pages.invalidate()
 
     def build_snapshot(self, pinned: PinnedVersion) -> Snapshot:
         """Hash and store the changed chunks, and stage the manifest. Reader thread. Raises NotPublished, and Mismatch
@@ -239,7 +223,7 @@ class Publisher:
 
     def finish(self, pinned: PinnedVersion, snapshot: Snapshot) -> None:
         """Append the `published` entry; `make_available` follows. Requires the pipeline."""
-        record = Published(pinned.seq, pinned.version, snapshot.hash, self.sqlite_build)
+        record = Published(pinned.seq, pinned.version, snapshot.hash)
         try:
             self._pipeline.append(
                 lambda now, at: LogEntry(now.seq + 1, now.version, at, kind="published", snapshot=record)
@@ -269,94 +253,3 @@ class Publisher:
         for index, digest in result.chunks:
             hashes[index * DIGEST_BYTES : (index + 1) * DIGEST_BYTES] = digest
         return result.size, bytes(hashes)
-
-
-class SnapshotAgreement:
-    """Builds the snapshots that the cluster's log asks for on this node, and compares them with the published ones.
-
-    `handle_entry`, `stage` and `release_all` require the pipeline.
-    """
-
-    def __init__(self, publisher: Publisher, inbox: Inbox) -> None:
-        self._publisher = publisher
-        self._inbox = inbox
-        self._pending: deque[PinnedVersion] = deque()
-        #: Log entry of the newest snapshot that is pending or in progress.
-        self._requested_seq = 0
-        self._local: Snapshot | None = None
-        self._expected: Published | None = None
-
-    @property
-    def has_pending(self) -> bool:
-        """Whether a snapshot is pending."""
-        return bool(self._pending)
-
-    def handle_entry(self, entry: LogEntry) -> None:
-        """Handle a `publish` or `published` entry of another node. Of several pending snapshots, only the newest is
-        built."""
-        if entry.snapshot is not None:
-            self._expected = entry.snapshot
-            self._compare()
-            return
-        self.release_all()
-        self._requested_seq = entry.seq
-        try:
-            self._pending.append(self._publisher.pin_entry(entry.seq, entry.at))
-        except ShareliteError as problem:
-            logger.warning("cannot build the snapshot of entry %d: %s", entry.seq, problem)
-            self.report_failure(entry.seq)
-
-    def take(self) -> PinnedVersion | None:
-        """Remove the pending snapshot and return it. Any thread."""
-        try:
-            return self._pending.pop()
-        except IndexError:
-            return None
-
-    def release_all(self) -> None:
-        while (pinned := self.take()) is not None:
-            pinned.close()
-            self.report_failure(pinned.seq)
-
-    def stage(self, pinned: PinnedVersion, snapshot: Snapshot) -> None:
-        """Stage a finished snapshot. It becomes available once the log says that it is published. Raises
-        NotPublished."""
-        if not pinned.is_same_file:
-            raise NotPublished("data.db was rebuilt in the meantime")
-        self._publisher.reset_dirty_pages(pinned)
-        self._local = snapshot
-        self._clear_request(snapshot.manifest.seq)
-        self.report_hash(snapshot)
-        self._compare()
-
-    def report_hash(self, snapshot: Snapshot) -> None:
-        """Report the snapshot's hash to the other nodes. Any thread."""
-        self._inbox.record_snapshot(snapshot.manifest.seq, self._publisher.sqlite_build + bytes.fromhex(snapshot.hash))
-
-    def report_failure(self, seq: int) -> None:
-        """Report that this node has no snapshot of this entry. Any thread."""
-        self._clear_request(seq)
-        self._inbox.record_snapshot(seq, b"")
-
-    def _clear_request(self, seq: int) -> None:
-        if self._requested_seq == seq:
-            self._requested_seq = 0
-
-    def _compare(self) -> None:
-        expected = self._expected
-        local = self._local
-        if expected is None or expected.seq == self._requested_seq:
-            return
-        self._expected = None
-        try:
-            if local is None or local.manifest.seq != expected.seq:
-                self._publisher.snapshots.resolve_staged(
-                    [(expected.seq, expected.hash)], 0
-                )  # perhaps staged before a restart
-            elif local.hash == expected.hash or self._publisher.sqlite_build != expected.build:
-                self._publisher.snapshots.publish(local)
-            else:
-                self._inbox.report_snapshot_divergence(expected.seq)
-                self._publisher.snapshots.unstage(local)
-        except OSError as problem:  # a staged snapshot appears when the project next opens, at the latest
-            logger.warning("cannot publish the snapshot of entry %d yet: %s", expected.seq, problem)

@@ -31,6 +31,7 @@ from .divergence import RETRY_SECONDS, Divergence
 from .membership import REMOVED_MESSAGE, Membership
 from .peer_snapshots import PeerSnapshots
 from .replicated_catalog import ReplicatedCatalog
+from .snapshot_copies import SnapshotCopies
 
 logger = logging.getLogger(__name__)
 
@@ -101,6 +102,7 @@ class ClusterNode:
             self.cluster, self.links, catalog, self.replicated_catalog, self._files, self._data, self.report_divergence
         )
         self.peer_snapshots = PeerSnapshots(self.links, catalog.snapshot_stores, lambda: catalog.nodes)
+        self.snapshot_copies = SnapshotCopies(catalog, self.peer_snapshots)
         self.divergence = Divergence(
             self.cluster, self.links, catalog, self.catchup, self.transfer_leadership, self._stop_server
         )
@@ -109,7 +111,6 @@ class ClusterNode:
             partial(self.catchup.install, 0), self.catchup.trim, self.ask_leader,
         )  # fmt: skip
         self.divergence.withdraw(withdrawn)
-        self.confirm_snapshot = self.divergence.confirm_snapshot
         self.cluster.start()
         new = joining_as is not None and not self.membership.has_joined(joining_as)
         joining = self.run(self.membership.join(joining_as)) if joining_as is not None and new else None
@@ -332,14 +333,6 @@ class ClusterNode:
         MutationOutcomeUnknown, ForwardedError."""
         await self._run_on_leader("remove", node)
 
-    async def choose(self, project: str, node: str, by: str) -> None:
-        """Choose the correct replica of a project if no majority agrees. Works on every node. Raises
-        ReplicaChoiceRejected, ForwardedError, Unreachable."""
-        try:
-            await self.divergence.replica_choice.choose(project, node, by)
-        except RemoteError as error:
-            raise ForwardedError(error) from None
-
     async def _run_on_leader(self, name: str, content: Any) -> None:
         try:
             await self.ask_leader(name, content)
@@ -427,6 +420,9 @@ class ClusterNode:
 
     def on_divergence(self, project: str, seq: int) -> None:
         self._call_on_loop(self.divergence.compare, project, seq)
+
+    def on_published(self, project: str, version: int, hash: str) -> None:
+        self._call_on_loop(self.snapshot_copies.copy, project, version, hash)
 
     def on_role(self, role: RaftRole) -> None:
         self._call_on_loop(self._role_changed, role)

@@ -1,15 +1,14 @@
-"""Detects and repairs replicas that differ between nodes (SPEC K70 to K73, K76, K77).
+"""Detects and repairs replicas that differ between nodes (SPEC K70 to K73).
 
 Each entry states its proposer's digests of rows and log. On a mismatch, all nodes compare their digests and the
 majority decides. A replica in the minority is taken out of service and fetched from correct nodes, and its node gives
-up leadership. Snapshots are compared the same way before they are published. Event loop's thread.
+up leadership. Without a majority, no node serves the project. Event loop's thread.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
@@ -17,11 +16,9 @@ from ..catalog.catalog import Catalog
 from ..catalog.project_folders import CATALOG_ID, FilesNotHere
 from ..cluster.cluster_replicator import ClusterReplicator
 from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
-from ..cluster.replica_vote import BUILD_BYTES, Digests, ReplicaVote, vote
+from ..cluster.replica_vote import Digests, ReplicaVote, vote
 from ..errors import NotFound, Quarantined, ShareliteError
-from ..project.snapshot_publisher import NotPublished
 from .catch_up import COPYING, CatchUp, NodeBehind
-from .replica_choice import ReplicaChoice
 
 logger = logging.getLogger(__name__)
 
@@ -29,15 +26,11 @@ REQUEST_SECONDS = 15.0
 #: Seconds a node may take to catch up with the node that asks for its digests.
 CATCH_UP_SECONDS = 5.0
 POLL_SECONDS = 0.05
-#: Seconds a node may take to make a snapshot that another node has made.
-SNAPSHOT_SECONDS = 30.0
-#: Seconds a node may take to rebuild a file from its log.
-REBUILD_SECONDS = 600.0
 #: Seconds until all nodes are asked again, if there was no majority or a repair failed.
 RETRY_SECONDS = 2.0
 NO_MAJORITY = (
-    "no majority of the nodes has the same data{here}; compare them with `sharelite cluster replicas {project}` and "
-    "choose one with `sharelite cluster choose {project} NODE`"
+    "no majority of the nodes has the same data{here}. Restore it from the backup with `sharelite restore --url URL "
+    "--project {project} --as NAME`, adding `--version` with an earlier version if that fails. Then delete this project"
 )
 VOTE_DESCRIPTIONS = {
     "differs": "it differs from the majority",
@@ -70,15 +63,8 @@ class Divergence:
         #: Comparisons in progress, by project.
         self._comparisons: dict[str, asyncio.Task[None]] = {}
         self._failing = catchup.failing
-        #: Projects whose files were rebuilt because all snapshots differed, which happens once per project; and the seq
-        #: of their logs after all nodes had done so.
-        self._rebuilds: dict[str, asyncio.Task[None]] = {}
-        self._rebuilt: dict[str, int] = {}
-        self.replica_choice = ReplicaChoice(cluster, links, catalog, self._is_suspect, self._failing)
         links.handle("digests", self._handle_digests)
         links.handle("compare", self._handle_compare)
-        links.handle("snapshot_taken", self._handle_snapshot_taken)
-        links.handle("rebuild", self._handle_rebuild)
 
     def problems(self) -> list[str]:
         """Problems of this node's replicas, as sentences."""
@@ -109,67 +95,16 @@ class Divergence:
         for project in self._catalog.withdrawn:
             self.compare(project, None)
 
-    def _is_suspect(self, project: str) -> bool:
-        """Whether this replica may be wrong. After a restart, a project is out of service before it is compared."""
-        return project in self._comparisons or project in self._catalog.withdrawn
-
     def compare(self, project: str, seq: int | None, stuck: str = "") -> None:
         """Start a comparison for a project. `stuck`: why this replica rejects new entries."""
         if stuck:
             self._failing[project] = stuck
         if project not in self._comparisons:
             task = self._comparisons[project] = asyncio.create_task(self._repair_until_agreed(project, seq))
-            task.add_done_callback(lambda _: self._comparison_ended(project))
-
-    def _comparison_ended(self, project: str) -> None:
-        self._comparisons.pop(project, None)
-        self.replica_choice.chosen.pop(project, None)
-
-    async def confirm_snapshot(self, project: str, seq: int) -> None:
-        """Called on the leader: wait until a majority has made the same snapshot of an entry. Nodes without one, or
-        with another SQLite build, are ignored. Raises NotPublished if the others differ."""
-        others = await self._cluster.other_nodes()
-        own = self._cluster.apply_queue(project).snapshot_at(seq) or b""
-        requests = [asyncio.create_task(self._request_snapshot(node, project, seq)) for node in others]
-        counts = Counter([own])
-        try:
-            for answer in asyncio.as_completed(requests):
-                counts[await answer] += 1
-                if 2 * counts[own] > len(requests) + 1:
-                    return
-        finally:
-            for task in requests:
-                task.cancel()
-        other = [snapshot for snapshot in counts if snapshot != own and snapshot[:BUILD_BYTES] == own[:BUILD_BYTES]]
-        was_rebuilt = project not in self._comparisons and seq > self._rebuilt.get(project, seq)
-        if other and not (was_rebuilt and max(counts.values()) == 1):
-            self.compare(project, -seq)
-            raise NotPublished("it differs from the snapshots of other nodes")
-        logger.warning("project %s: no majority could compare the snapshot of entry %d", project, seq)
-
-    async def _request_snapshot(self, node: str, project: str, seq: int) -> bytes:
-        """The snapshot made by another node; empty if it has none."""
-        try:
-            snapshot: bytes = await self._links.request(node, "snapshot_taken", [project, seq], SNAPSHOT_SECONDS)
-            return snapshot
-        except (Unreachable, RemoteError) as problem:
-            logger.info("node %s has no snapshot of entry %d: %s", node, seq, problem)
-            return b""
-
-    async def _handle_snapshot_taken(self, node: str, content: Any) -> bytes:
-        project, seq = content
-        try:
-            async with asyncio.timeout(SNAPSHOT_SECONDS):
-                while (
-                    snapshot := self._cluster.apply_queue(project).snapshot_at(seq)
-                ) is None and project not in self._failing:
-                    await asyncio.sleep(POLL_SECONDS)
-                return snapshot or b""
-        except TimeoutError:
-            return b""
+            task.add_done_callback(lambda _: self._comparisons.pop(project, None))
 
     async def close(self) -> None:
-        tasks = [*self._comparisons.values(), *self._rebuilds.values()]
+        tasks = list(self._comparisons.values())
         for task in tasks:
             task.cancel()
         if tasks:
@@ -197,12 +132,9 @@ class Divergence:
                     logger.warning("project %s agrees with the majority again", project)
                     return
                 if verdict.result == "differs":
-                    rows = rebuilt or project in self.replica_choice.chosen
+                    rows = rebuilt
                     rebuilt = True
                     await self._repair(project, verdict.majority, rows)
-                    repaired = True
-                elif verdict.result == "no_majority" and seq is not None and seq < 0:
-                    await self._rebuild_everywhere(project)
                     repaired = True
                 elif verdict.result == "no_majority" and project != CATALOG_ID:  # keep using the catalog
                     here = f" (here: {self._failing[project]})" if project in self._failing else ""
@@ -223,11 +155,7 @@ class Divergence:
         own, *answers = await asyncio.gather(self._own_digests(project, index), *requests)
         by_node: dict[str, Digests | None] = {self._links.me: own}
         by_node |= {node: answer for node, answer in zip(others, answers, strict=True) if answer is not False}
-        verdict = vote(self._links.me, by_node, len(others) + 1, seq)
-        chosen = self.replica_choice.chosen.get(project)
-        if verdict.result != "no_majority" or chosen is None:
-            return verdict
-        return ReplicaVote("agrees" if chosen == self._links.me else "differs", frozenset([chosen]))
+        return vote(self._links.me, by_node, len(others) + 1, seq)
 
     async def _request_digests(self, node: str, project: str, index: int) -> Any:
         """The digests of another node; False if it does not answer."""
@@ -294,7 +222,7 @@ class Divergence:
 
     async def _repair(self, project: str, sources: frozenset[str], rows: bool) -> None:
         """Set the local files aside and fetch the log from correct nodes. `rows`: copy their rows too, because the log
-        alone did not repair the replica or does not produce them."""
+        alone did not repair the replica."""
         await self._take_out_of_service(project, COPYING)
         self._failing[project] = COPYING  # without data, this replica cannot take part in comparisons
         await self._transfer_leadership()
@@ -313,26 +241,3 @@ class Divergence:
             raise Quarantined(project, self._failing[project])
         del self._failing[project]
         logger.warning("project %s was copied from nodes %s", project, ", ".join(sorted(sources)))
-
-    async def _rebuild_everywhere(self, project: str) -> None:
-        """Rebuild the project's file from the log on every node, once. If all snapshots differ although the row digests
-        agree, the cause may be pages written by different SQLite builds. Raises Unreachable, RemoteError."""
-        if project not in self._rebuilt:
-            requests = [
-                self._links.request(node, "rebuild", project, REBUILD_SECONDS)
-                for node in await self._cluster.other_nodes()
-            ]
-            await asyncio.gather(self._handle_rebuild(self._links.me, project), *requests)
-            async with self._catchup.hold(project) as opened:
-                self._rebuilt[project] = 0 if opened is None else opened.position.seq
-
-    async def _handle_rebuild(self, node: str, project: Any) -> None:
-        task = self._rebuilds.get(project)
-        if task is None or (task.done() and (task.cancelled() or task.exception() is not None)):
-            task = self._rebuilds[project] = asyncio.create_task(self._rebuild(project))
-        await asyncio.shield(task)
-
-    async def _rebuild(self, project: str) -> None:
-        async with self._catchup.hold(project) as opened:
-            if opened is not None:
-                await opened.rebuild("its snapshots differ on all nodes")

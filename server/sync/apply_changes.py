@@ -167,14 +167,6 @@ class DatabaseWriter:
             self._advance(to, self.row_digest)
         self.position = to
 
-    def accept(self, to: LogPosition) -> None:
-        """Accept the current rows as those of position `to`, without checking how they came about."""
-        total = digests.database_digest(self._connection, read_tables(self._connection).values())
-        with self._transaction():
-            self._advance(to, total)
-        self.position = to
-        self.row_digest = total
-
     def apply(self, entry: LogEntry, commits: Iterable[Commit], to: LogPosition) -> None:
         """Apply one entry in one transaction. `commits` are its decoded commits.
 

@@ -6,7 +6,7 @@ Formats, as msgpack arrays:
     [format, "commits", seq, base version, at, commits, outcomes, long values, pieces]
     [format, "base", ...]     the same fields; the first entry of an imported project, names its database by hash
     [format, "publish", seq, base version, at]     asks every node for a snapshot of this seq
-    [format, "published", seq, base version, at, [seq, version, hash, build]]     the hash of that snapshot
+    [format, "published", seq, base version, at, [seq, version, hash]]            the hash of that snapshot
     [format, "named_version", seq, base version, at, [id, name, version, at, by]]     names a version
 
 A later `named_version` entry with the same id renames the version, or removes its name if `name` is empty.
@@ -51,14 +51,12 @@ class RecordedOutcome(Struct, frozen=True, gc=False):
 class Published(Struct, frozen=True, gc=False):
     """The snapshot made for a `publish` entry.
 
-    `seq` and `version` are those of that entry, `hash` covers the snapshot's content (64 hexadecimal digits), and
-    `build` identifies the SQLite build that wrote it (empty: unknown).
+    `seq` and `version` are those of that entry; `hash` covers the snapshot's content (64 hexadecimal digits).
     """
 
     seq: int
     version: int
     hash: str
-    build: bytes = b""
 
 
 class LongValue(NamedTuple):
@@ -116,7 +114,7 @@ def encode(entry: LogEntry) -> list[LogRecord]:
     """Encode an entry as records with consecutive seqs. `entry.seq` is the seq of the **first** one."""
     members: list[Any] = []
     if entry.snapshot is not None:
-        members = [[entry.snapshot.seq, entry.snapshot.version, entry.snapshot.hash, entry.snapshot.build]]
+        members = [[entry.snapshot.seq, entry.snapshot.version, entry.snapshot.hash]]
     elif entry.named_version is not None:
         members = [list(msgspec.structs.astuple(entry.named_version))]
     elif entry.kind != "publish":

@@ -5,7 +5,6 @@ from __future__ import annotations
 import copy
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 from click.testing import CliRunner
@@ -154,29 +153,6 @@ def test_a_project_without_a_majority_is_unavailable_on_every_node(cluster: InPr
         assert cluster[node].http.get(f"/v1/projects/{project}/commits").status_code == 503
         assert "sharelite_cluster_differing_projects 1.0" in cluster[node].http.get("/metrics").text
     assert write(cluster, "b", other, "three") == 2
-    answer = choose(cluster, "c", project, "a")
-    assert answer.status_code == 200, answer.text
-    for node in "bc":
-        wait_until_repaired(cluster, node, project)
-    for node in "abc":
-        wait_for(lambda node=node: cluster[node].http.get("/readyz").status_code == 200)  # type: ignore[misc]
-        assert texts(cluster, node, project, "?level=strict") == ["one", "two"]
-    assert write(cluster, "c", project, "three", row="k", counter=3) == 4
-    assert (cluster.folder / "c" / "projects" / project / "log.db.diverged").exists()
-
-
-def choose(cluster: InProcessCluster, at: str, project: str, node: str) -> Any:
-    return cluster[at].http.post("/v1/cluster", json={"choose": {"project": project, "node": node}})
-
-
-def test_choosing_a_replica_is_rejected_while_nodes_agree(cluster: InProcessCluster) -> None:  # K72
-    project = cluster.project()
-    write(cluster, "a", project, "one")
-    answer = choose(cluster, "b", project, "c")
-    assert answer.status_code == 409 and "nothing to choose" in answer.text
-    assert answer.json()["error"]["code"] == "replica_choice_rejected"
-    assert cluster["a"].http.post("/v1/cluster", json={"choose": {}}).status_code == 400
-    assert texts(cluster, "c", project, "?level=strict") == ["one"]
 
 
 def test_a_node_with_a_diverged_catalog_stops_and_fetches_it_at_the_next_start(

@@ -9,8 +9,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from click.testing import CliRunner
 
+from sharelite.__main__ import sharelite
+from sharelite.config import BackupPolicy
 from sharelite.replication.catch_up import PAGE_BYTES
+from sharelite.storage.folder_store import open_backup
+from tests.support.backup_stores import wait_for_backup
+from tests.support.import_export import import_file
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.pipeline_internals import PipelineInternals
 from tests.support.replicas import (
@@ -113,7 +119,7 @@ def test_a_deleted_project_is_no_longer_reported_as_out_of_service(cluster: InPr
 
 
 def test_a_restart_does_not_serve_a_project_without_a_majority(cluster: InProcessCluster) -> None:  # K72
-    project, leader = without_majority(cluster)
+    project, _ = without_majority(cluster)
     trim(cluster, *"abc")
     for node in "abc":
         cluster[node].stop()
@@ -121,8 +127,34 @@ def test_a_restart_does_not_serve_a_project_without_a_majority(cluster: InProces
         for _ in range(30):  # longer than a comparison takes
             assert status(cluster, node, project) == 503
             time.sleep(0.1)
-    answer = cluster["a"].http.post("/v1/cluster", json={"choose": {"project": project, "node": leader}})
-    assert answer.status_code == 200, answer.text
-    for node in "abc":
-        wait_for(lambda node=node: status(cluster, node, project) == 200)  # type: ignore[misc]
-        assert rows(cluster, node, project) == ["t"]
+
+
+def test_a_project_without_a_majority_is_restored_as_its_error_says(tmp_path: Path) -> None:  # K72, A14
+    policy = BackupPolicy(quiet_seconds=0.05)
+    with in_process_cluster(tmp_path, backup=str(tmp_path / "backup"), backup_policy=policy) as cluster:
+        project, _ = without_majority(cluster)
+        wait_for_backup(open_backup(str(tmp_path / "backup")), project, 3)
+        node = cluster[followers(cluster)[0]]
+        message = node.http.get(f"/v1/projects/{project}/commits").json()["error"]["message"]
+        command = message.split("`")[1].replace("URL", node.url).split()[1:]
+        newest = CliRunner().invoke(sharelite, command)
+        assert "versions from 3 on cannot be restored; version 2 can" in str(newest.exception)
+        earlier = CliRunner().invoke(sharelite, [*command, "--version", "2"])
+        assert earlier.exit_code == 0, earlier.output
+        assert node.http.delete(f"/v1/projects/{project}").status_code == 204
+        restored = node.http.get("/v1/projects/name:NAME").json()["id"]
+        assert write(cluster, "c", restored, "three", row="k", client="2" * 32) == 3
+        for name in "abc":
+            assert texts(cluster, name, restored, "?level=strict") == ["one", "three"]
+            wait_for(lambda name=name: cluster[name].http.get("/readyz").status_code == 200)  # type: ignore[misc]
+
+
+def test_the_rows_of_a_replica_without_a_majority_can_be_imported(cluster: InProcessCluster) -> None:  # K72
+    project, leader = without_majority(cluster)
+    cluster[leader].stop()
+    content = (cluster.folder / leader / "projects" / project / "data.db").read_bytes()
+    node = next(name for name in "abc" if name != leader)
+    cluster.memory.elect(node)
+    wait_for(lambda: cluster.node(node).leading)
+    imported = import_file(cluster[node].http, content, "rescued")["project"]
+    assert rows(cluster, node, imported) == ["t"]

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from sharelite.catalog.contract_registry import ContractRegistry
-from tests.cluster.test_identical_snapshots import followers, leader
+from tests.cluster.test_snapshot_copies import followers, leader
 from tests.support.in_process_cluster import in_process_cluster
 from tests.support.server_thread import NOTES
 from tests.support.waiting import wait_for

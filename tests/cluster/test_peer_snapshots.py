@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from sharelite.replication import peer_snapshots
-from tests.cluster.test_identical_snapshots import NO_AUTOMATIC_SNAPSHOTS
+from tests.cluster.test_snapshot_copies import NO_AUTOMATIC_SNAPSHOTS
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.replicas import take_offline, texts, write
 from tests.support.waiting import wait_for

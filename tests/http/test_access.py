@@ -173,7 +173,6 @@ TABLE = [
     Case("401  401  401  403  403  403  403  403  403  ok", "POST /v1/backup/restore",
          {"project": "{backed_up}", "name": "team-{unique}"}),
     Case("401  401  401  ok   ok   ok   ok   ok   ok   ok", "GET /v1/cluster"),
-    Case("401  401  401  403  403  403  403  403  403  ok", "GET /v1/cluster/projects/{project}"),
     Case("401  401  401  403  403  403  403  403  403  ok", "POST /v1/cluster", {"transfer": None}),
     Case("401  401  401  403  403  403  403  403  403  ok", "GET /metrics"),
     Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /healthz"),

@@ -152,13 +152,12 @@ def publisher(
     files: ProjectDatabases,
     folder: Path,
     chunk_maker: ChunkMaker | None = None,
-    in_cluster: bool = False,
 ) -> Publisher:
     """The snapshot publisher of the only project in a folder."""
     inner_files = files._files
     snapshots = Snapshots(inner_files, folder, ManifestCache())
     chunks = ChunkStore(inner_files, folder / "chunks")
-    return Publisher(pipeline, files, snapshots, chunks, chunk_maker or InProcessChunkMaker(), in_cluster)
+    return Publisher(pipeline, files, snapshots, chunks, chunk_maker or InProcessChunkMaker())
 
 
 def new_pipeline(

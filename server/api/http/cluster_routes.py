@@ -1,4 +1,4 @@
-"""The cluster of this server: its members, leader and replicas, and how to change them."""
+"""The cluster of this server: its members and leader, and how to change them."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Literal
 from msgspec import UNSET, Struct, UnsetType, convert
 
 from ...errors import BadRequest, ShareliteError
-from ...replication.replica_choice import ReplicaState
 from .api_route import RouteCall
 from .backend import Backend
 
@@ -41,26 +40,11 @@ class ClusterStatus(Struct):
     problems: list[str]
 
 
-class ReplicaChoiceRequest(Struct, forbid_unknown_fields=True):
-    """The node whose replica of a diverged project is kept."""
-
-    project: str
-    node: str
-
-
 class ClusterChange(Struct, forbid_unknown_fields=True):
     """Exactly one of the members. `transfer`: the new leader, or null for the most up-to-date follower."""
 
     remove: str | UnsetType = UNSET
     transfer: str | None | UnsetType = UNSET
-    choose: ReplicaChoiceRequest | UnsetType = UNSET
-
-
-class Replicas(Struct):
-    """The files of a project on each node."""
-
-    project: str
-    replicas: list[ReplicaState]
 
 
 async def get_cluster(call: RouteCall) -> ClusterStatus:
@@ -68,27 +52,16 @@ async def get_cluster(call: RouteCall) -> ClusterStatus:
     return convert(await _node(call.server).status(), ClusterStatus)
 
 
-async def get_replicas(call: RouteCall) -> Replicas:
-    """Compare the copies of a project on all nodes.
-
-    This also works if no node can serve the project.
-    """
-    project = call.request.path_params["project"]
-    return Replicas(project, await _node(call.server).divergence.replica_choice.replicas(project))
-
-
 async def change_cluster(call: RouteCall, body: ClusterChange) -> ClusterStatus:
-    """Remove a node, transfer leadership, or choose a copy of a diverged project.
+    """Remove a node, or transfer leadership.
 
     You can send this to any node.
     """
     node = _node(call.server)
-    if sum(each is not UNSET for each in (body.remove, body.transfer, body.choose)) != 1:
-        raise BadRequest("give exactly one of `remove`, `transfer` and `choose`")
+    if (body.remove is UNSET) == (body.transfer is UNSET):
+        raise BadRequest("give exactly one of `remove` and `transfer`")
     if body.remove is not UNSET:
         await node.remove(body.remove)
-    elif body.choose is not UNSET:
-        await node.choose(body.choose.project, body.choose.node, call.user)
     elif body.transfer is not UNSET:
         await node.transfer(body.transfer)
     return await get_cluster(call)

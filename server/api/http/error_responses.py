@@ -35,7 +35,6 @@ STATUS = {
     "membership_rejected": 409,
     "not_leader": 503,
     "out_of_order": 409,
-    "replica_choice_rejected": 409,
     "unique": 409,
     "unrelated": 409,
     "expired_id": 410,

@@ -36,7 +36,7 @@ FORWARDED_HEADERS = frozenset(
 #: Routes that forward requests to the leader themselves, where necessary.
 FORWARDED_BY_ROUTE = re.compile(r"/v1/projects/[^/]+/(mutations|sql)|/v1/cluster")
 #: Routes whose writes prove leadership by themselves, and routes about the cluster.
-PROVEN_BY_ROUTE = re.compile(r"/v1/projects/[^/]+/(mutations|sql|transactions.*)|/v1/cluster.*")
+PROVEN_BY_ROUTE = re.compile(r"/v1/projects/[^/]+/(mutations|sql|transactions.*)|/v1/cluster")
 #: For larger bodies, clients are redirected to the leader.
 MAX_BODY = 32 << 20
 

@@ -117,7 +117,6 @@ def all_routes() -> list[BaseRoute]:
         post("/v1/backup/restore", backup_routes.restore, "owner"),
         get("/v1/cluster", cluster_routes.get_cluster, "user"),
         post("/v1/cluster", cluster_routes.change_cluster, "owner"),
-        get("/v1/cluster/projects/{project}", cluster_routes.get_replicas, "owner"),
         Route("/", static_pages.console, methods=["GET"]),
         Route("/healthz", static_pages.healthz, methods=["GET"]),
         Route("/readyz", static_pages.readyz, methods=["GET"]),

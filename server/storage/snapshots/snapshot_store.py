@@ -156,17 +156,16 @@ class Snapshots:
             self._listed()
             return sorted(self._staged)
 
-    def resolve_staged(self, published: Collection[tuple[int, str]], open_after: int | None = None) -> None:
+    def resolve_staged(self, published: Collection[tuple[int, str]]) -> None:
         """Publish or discard staged snapshots according to the log.
 
-        `published` holds the sequence number and hash of each snapshot published in the log. Snapshots after entry
-        `open_after` stay staged, because the log may still publish them.
+        `published` holds the sequence number and hash of each snapshot published in the log.
         """
         for name in self.staged():
             if (name.seq, name.hash) in published:
                 self._files.rename(self._staged_path(name), self._folder / str(name))
                 self._add_name(name)
-            elif open_after is None or name.seq <= open_after:
+            else:
                 self._unstage(name)
             self._files.sync_folder(self._folder)
 

@@ -31,7 +31,7 @@ from sharelite.model import EncodedCommit, MutationId, Outcome
 from sharelite.storage.folder_store import FolderStore, open_backup
 from sharelite.storage.object_store import StoredObject
 from sharelite.sync import digests
-from sharelite.sync.log_entry import PART_BYTES, LogEntry, Published, RecordedOutcome, decode, encode, join
+from sharelite.sync.log_entry import PART_BYTES, LogEntry, RecordedOutcome, decode, encode, join
 from tests.support.backup_stores import wait_for_backup
 from tests.support.server_thread import ServerThread
 
@@ -71,12 +71,6 @@ def test_segments_do_not_split_an_entry() -> None:  # A7
     assert [each.seq for each in records_up_to(log[:-1], RestorePoint())] == [1]
     parts = list(records_up_to(log, RestorePoint(version=3)))[1:]
     assert decode(join([part.body for part in parts])).version == 3
-
-
-def test_a_restored_log_has_no_snapshot_hashes() -> None:  # A6
-    published = LogEntry(2, 1, 5, kind="published", snapshot=Published(1, 1, "ab" * 32, b"build"))
-    *_, last = records_up_to(rows(group(1, 0, 1), published), RestorePoint())
-    assert decode(last.body).snapshot == Published(1, 1, "ab" * 32, b"")
 
 
 def test_damaged_entries_are_rejected() -> None:  # A6

@@ -1,30 +1,24 @@
-"""All nodes of a cluster create identical snapshots, and a node with different bytes is detected (SPEC K76, K77)."""
+"""The leader of a cluster publishes snapshots, and the other nodes copy them (SPEC K76)."""
 
 from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterator
-from contextlib import closing
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import apsw
 import pytest
 
-from sharelite.cluster.apply_queue import ApplyQueue
-from sharelite.cluster.replica_vote import ReplicaVote, vote
 from sharelite.config import SnapshotPolicy
-from sharelite.project.snapshot_publisher import NotPublished, PinnedVersion, SnapshotAgreement
+from sharelite.errors import DiskFull
 from sharelite.storage.checksums import PAGE_SIZE, PAYLOAD_BYTES, write_checksum
-from sharelite.storage.snapshots.manifest import CHUNK, Snapshot
-from sharelite.sync.log_entry import LogEntry, Published
-from tests.cluster.test_divergence import verdict
+from sharelite.storage.snapshots.manifest import CHUNK
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
-from tests.support.memory_cluster import MemoryCluster
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.replicas import open_project, texts, wait_until_repaired, write
+from tests.support.replicas import open_project, take_offline, texts, wait_until_repaired, write
 from tests.support.waiting import wait_for
-from tests.support.write_pipelines import databases, new_pipeline, publisher
 
 #: The row fills a page except for its last bytes, which are unused.
 LONG = "x" * 4100
@@ -67,7 +61,7 @@ def flip(cluster: InProcessCluster, node: str, project: str) -> None:
     cluster.run(node, checkpoint())
     path = cluster.folder / node / "projects" / project / "data.db"
     content = bytearray(path.read_bytes())
-    (place,) = [end for end in range(PAGE_SIZE, len(content) + 1, PAGE_SIZE) if _tail(content, end)]
+    (place,) = _tails(content)
     write_page(path, place, 1)
     connection = apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READONLY)
     assert connection.pragma("integrity_check") == "ok"
@@ -83,6 +77,10 @@ def write_page(path: Path, end: int, bit: int) -> None:
         write_checksum(page)
         file.seek(end - PAGE_SIZE)
         file.write(page)
+
+
+def _tails(content: bytearray) -> list[int]:
+    return [end for end in range(PAGE_SIZE, len(content) + 1, PAGE_SIZE) if _tail(content, end)]
 
 
 def _tail(content: bytearray, end: int) -> bool:
@@ -102,9 +100,16 @@ def publish(cluster: InProcessCluster, project: str) -> int:
     return cluster[leader(cluster)].http.get(f"/v1/projects/{project}/db").status_code
 
 
+def wait_until_copied(cluster: InProcessCluster, project: str) -> None:
+    """Wait until all nodes store the newest snapshot of the leader."""
+    path = f"/v1/projects/{project}/snapshots"
+    newest = cluster[leader(cluster)].http.get(path).json()["snapshots"][:1]
+    wait_for(lambda: all(cluster[node].http.get(path).json()["snapshots"][:1] == newest for node in "abc"))
+
+
 def assert_same_snapshot(cluster: InProcessCluster, project: str, text: str) -> None:
     """Every node has the same newest snapshot, with the right hash and content."""
-    wait_for(lambda: len({str(snapshot(cluster, node, project)) for node in "abc"}) == 1)
+    wait_until_copied(cluster, project)
     described = snapshot(cluster, "a", project)
     for node in "abc":
         content = cluster[node].http.get(described["url"]).content
@@ -127,17 +132,41 @@ def test_a_published_snapshot_has_the_same_url_on_every_node(
         assert len(list((cluster.folder / node / "projects" / project / "snapshots").glob("*-*"))) == 2
 
 
-def test_a_follower_with_a_different_byte_fetches_the_project_again(cluster: InProcessCluster) -> None:  # K76, K71
+def test_a_snapshot_outlives_the_leader_that_published_it(cluster: InProcessCluster) -> None:  # K76
     project = long_row_project(cluster)
-    node = followers(cluster)[0]
-    flip(cluster, node, project)
+    assert publish(cluster, project) == 200
+    published = snapshot(cluster, leader(cluster), project)
+    content = cluster["a"].http.get(published["url"]).content
+    wait_until_copied(cluster, project)
+    others = followers(cluster)
+    take_offline(cluster, leader(cluster))
+    assert [cluster[node].http.get(published["url"]).content for node in others] == [content, content]
+
+
+def test_a_follower_with_other_bytes_serves_those_of_the_leader(cluster: InProcessCluster) -> None:  # K76, I6
+    project = long_row_project(cluster)
+    flip(cluster, followers(cluster)[0], project)
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 200
-    wait_for(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
-    wait_until_repaired(cluster, node, project)
-    write(cluster, "a", project, "two", row="n", counter=3)
+    assert_same_snapshot(cluster, project, "one")
+
+
+def test_a_follower_does_not_mix_its_pages_with_those_of_a_copy(cluster: InProcessCluster) -> None:  # K76
+    project = cluster.project()
+    node = followers(cluster)[0]
+    filler = "y" * 2 * CHUNK  # puts the long row into a chunk that later writes do not change
+    for row, text in (("a", filler), ("long", LONG), ("m", filler)):
+        write(cluster, node, project, text, row=row, client=hashlib.md5(row.encode()).hexdigest())
+    flip(cluster, node, project)
+    own = cluster[node].http.get(f"/v1/projects/{project}/db").content
+    write(cluster, node, project, "one", row="n")
     assert publish(cluster, project) == 200
-    assert_same_snapshot(cluster, project, "two")
+    wait_until_copied(cluster, project)
+    copied = cluster[node].http.get(snapshot(cluster, node, project)["url"]).content
+    (place,) = [end - PAGE_SIZE + PAYLOAD_BYTES - 1 for end in _tails(bytearray(copied))]
+    write(cluster, node, project, "two", row="n", counter=2)
+    again = cluster[node].http.get(f"/v1/projects/{project}/db").content
+    assert (own[place], copied[place], again[place]) == (1, 0, 1)
 
 
 def test_a_snapshot_reveals_a_damaged_page_of_a_follower(cluster: InProcessCluster) -> None:  # K84, L213
@@ -148,74 +177,13 @@ def test_a_snapshot_reveals_a_damaged_page_of_a_follower(cluster: InProcessClust
     with path.open("r+b") as file:  # without updating the checksum
         file.seek(path.read_bytes().index(b"x" * 1000))
         file.write(b"@")
-    write(cluster, "a", project, "one", row="n", counter=2)
-    assert publish(cluster, project) == 200
+    write(cluster, node, project, "one", row="n", counter=2)
+    assert cluster[node].http.get(f"/v1/projects/{project}/db").status_code == 503
     wait_for(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
     wait_until_repaired(cluster, node, project)
     write(cluster, "a", project, "two", row="n", counter=3)
     assert publish(cluster, project) == 200
     assert_same_snapshot(cluster, project, "two")
-
-
-def test_a_leader_with_a_different_byte_publishes_no_snapshot(cluster: InProcessCluster) -> None:  # K76, K71
-    project = long_row_project(cluster)
-    node = leader(cluster)
-    flip(cluster, node, project)
-    write(cluster, "a", project, "one", row="n", counter=2)
-    assert publish(cluster, project) == 503
-    wait_for(lambda: (cluster.folder / node / "projects" / project / "log.db.diverged").exists())
-    wait_until_repaired(cluster, node, project)
-    wait_for(lambda: publish(cluster, project) == 200)
-    assert_same_snapshot(cluster, project, "one")
-
-
-def test_nodes_rebuild_their_files_if_no_two_are_identical(cluster: InProcessCluster) -> None:  # K77
-    project = long_row_project(cluster)
-    one, other = followers(cluster)
-    flip(cluster, one, project)
-    flip(cluster, other, project)
-    path = cluster.folder / other / "projects" / project / "data.db"
-    write_page(path, path.stat().st_size, 2)  # not the bit that differs on the first node
-    write(cluster, "a", project, "one", row="n", counter=2)
-    publish(cluster, project)
-    wait_for(lambda: publish(cluster, project) == 200)
-    assert_same_snapshot(cluster, project, "one")
-    assert not list(cluster.folder.glob(f"*/projects/{project}/*.diverged"))
-
-
-def test_snapshots_of_another_sqlite_build_are_not_compared(cluster: InProcessCluster) -> None:  # K77
-    project = long_row_project(cluster)
-    node = followers(cluster)[0]
-    flip(cluster, node, project)
-    found = cluster.run(node, open_project(cluster, node, project))
-    found.snapshots._publisher.sqlite_build = bytes(8)
-    write(cluster, "a", project, "one", row="n", counter=2)
-    assert publish(cluster, project) == 200
-    newest = snapshot(cluster, leader(cluster), project)
-    wait_for(lambda: snapshot(cluster, node, project)["version"] == newest["version"])
-    assert snapshot(cluster, node, project)["hash"] != newest["hash"]
-    assert cluster[node].http.get(newest["url"]).status_code == 200
-    assert not list(cluster.folder.glob(f"*/projects/{project}/*.diverged"))
-
-
-def test_snapshots_are_compared_only_between_equal_builds() -> None:  # K77
-    one = b"build--1" + b"x"
-    two = b"build--1" + b"y"
-    other = b"build--2" + b"y"
-    rows = {7: b"rows"}
-    assert verdict(rows | {-5: one}, rows | {-5: two}, rows | {-5: two}, seq=-5) == "differs"
-    assert verdict(rows | {-5: one}, rows | {-5: other}, rows | {-5: two}, seq=-5) == "agrees"
-    assert vote("a", dict(zip("abc", [rows | {-5: one}, rows | {-5: two}, rows], strict=True)), 3, -5).result == (
-        "undecided"
-    )
-
-
-def test_the_newest_snapshot_is_compared() -> None:  # K76
-    x = b"build--1x"
-    y = b"build--1y"
-    digests = [{9: b"r", -5: y, -7: y}, {9: b"r", -5: x, -7: x}, {9: b"r", -7: x}]
-    assert vote("a", dict(zip("abc", digests, strict=True)), 3, -5) == ReplicaVote("differs", frozenset("bc"))
-    assert verdict({9: b"r"}, {9: b"r", -7: x}, {9: b"r", -7: x}, seq=-7) == "agrees"
 
 
 def test_followers_retain_as_many_snapshots_as_the_leader(cluster: InProcessCluster) -> None:  # I11, K76
@@ -233,55 +201,14 @@ def test_followers_retain_as_many_snapshots_as_the_leader(cluster: InProcessClus
     assert_same_snapshot(cluster, project, "2")
 
 
-def test_a_node_that_cannot_create_snapshots_does_not_delay_others(cluster: InProcessCluster) -> None:  # K77
+def test_a_node_that_cannot_copy_a_snapshot_still_serves_its_url(cluster: InProcessCluster) -> None:  # K74, K76
     project = long_row_project(cluster)
     for node in followers(cluster):
         found = cluster.run(node, open_project(cluster, node, project))
-        found.snapshots._publisher.build_snapshot = full_disk
+        found.snapshots.add_copy = AsyncMock(side_effect=DiskFull)
     write(cluster, "a", project, "one", row="n", counter=2)
     assert publish(cluster, project) == 200
     newest = snapshot(cluster, leader(cluster), project)
     for node in "abc":
         assert cluster[node].http.get(newest["url"]).status_code == 200
     assert not list(cluster.folder.glob(f"*/projects/{project}/*.diverged"))
-
-
-def full_disk(pinned: PinnedVersion) -> Snapshot:
-    raise NotPublished("the disk is full")
-
-
-def apply_queue() -> ApplyQueue:
-    return MemoryCluster("a").replicator("a").apply_queue("p")
-
-
-def test_a_snapshot_staged_before_a_restart_can_be_published(tmp_path: Path) -> None:  # K76, I14
-    files = databases(tmp_path)
-    pipeline = new_pipeline(tmp_path, files=files)
-    created = publisher(pipeline, files, tmp_path)
-    pinned = created.prepare()
-    created.begin(pinned)
-    staged = created.build_snapshot(pinned)
-    pinned.close()
-    announced = Published(pinned.seq, pinned.version, staged.hash, created.sqlite_build)
-    again = publisher(pipeline, files, tmp_path, in_cluster=True)
-    again.recover()
-    SnapshotAgreement(again, apply_queue()).handle_entry(
-        LogEntry(pinned.seq + 1, pinned.version, 0, kind="published", snapshot=announced)
-    )
-    assert [name.hash for name in publisher(pipeline, files, tmp_path).snapshots.names()] == [staged.hash]
-    pipeline.close()
-
-
-def test_a_new_snapshot_request_keeps_the_pending_one(tmp_path: Path) -> None:  # K76
-    files = databases(tmp_path)
-    pipeline = new_pipeline(tmp_path, files=files)
-    node = publisher(pipeline, files, tmp_path, in_cluster=True)
-    agreement = SnapshotAgreement(node, apply_queue())
-    with closing(node.prepare()) as pinned:
-        node.begin(pinned)
-        agreement.stage(pinned, (snapshot := node.build_snapshot(pinned)))
-    node.prepare().close()
-    result = Published(pinned.seq, pinned.version, snapshot.hash, node.sqlite_build)
-    agreement.handle_entry(LogEntry(pinned.seq + 1, pinned.version, 0, kind="published", snapshot=result))
-    assert [name.hash for name in node.snapshots.names()] == [snapshot.hash]
-    pipeline.close()
