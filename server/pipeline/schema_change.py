@@ -13,11 +13,15 @@ from ..schema.contract import Contract
 from ..schema.contract_table import Table
 from ..schema.table_ddl import create_index
 from ..schema.validation_limits import UPGRADE_VALIDATION_SECONDS, limit_validation
+from ..sql.sql_guard import PROJECT_MEMORY_BYTES, SqlGuard
 from ..sql_syntax import quoted
 from ..storage.project_databases import ProjectDatabases
 from ..sync import row_sql, wire_format
 from ..sync.row_checks import TreeCheck, check_lengths, dangling_condition
 from ..sync.schema_steps import run_steps
+
+#: Time limit for trying the steps.
+UPGRADE_SECONDS = 300.0
 
 
 class SchemaChange(Struct, frozen=True):
@@ -41,19 +45,23 @@ def schema_change(
 
 
 def try_steps(databases: ProjectDatabases, change: SchemaChange) -> None:
-    """Run the steps in a transaction that is rolled back. Raises Rejected if existing rows violate the contract."""
-    connection = databases.data("dry_run")
+    """Run the steps in a transaction that is rolled back. Raises Rejected if existing rows violate the contract, or
+    if the steps need too much time, memory or temporary space."""
+    connection = databases.dry_run()
     try:
         connection.execute("PRAGMA foreign_keys=OFF").fetchall()
+        connection.execute("PRAGMA secure_delete=OFF").fetchall()  # a dropped table would be zeroed in memory
         connection.execute("BEGIN IMMEDIATE")
-        unique = [step for step in change.steps if step.startswith("CREATE UNIQUE INDEX ")]
-        run_steps(connection, [step for step in change.steps if step not in unique])
-        errors = _duplicates(connection, change.contract, unique) or _invalid_rows(connection, change)
-        if errors:
-            first = errors[0]
-            message = f"{first.table} {first.key}: {first.pointer}: {first.message}"
-            raise Rejected("invalid", f"existing rows violate the new contract: {message}", tuple(errors))
-        run_steps(connection, unique)
+        # Changed pages stay in memory, so this also limits what applying the steps can write.
+        with SqlGuard(connection, max_memory=PROJECT_MEMORY_BYTES).within(UPGRADE_SECONDS):
+            unique = [step for step in change.steps if step.startswith("CREATE UNIQUE INDEX ")]
+            run_steps(connection, [step for step in change.steps if step not in unique])
+            errors = _duplicates(connection, change.contract, unique) or _invalid_rows(connection, change)
+            if errors:
+                first = errors[0]
+                message = f"{first.table} {first.key}: {first.pointer}: {first.message}"
+                raise Rejected("invalid", f"existing rows violate the new contract: {message}", tuple(errors))
+            run_steps(connection, unique)
         connection.execute("ROLLBACK")
     except (apsw.SQLError, apsw.ConstraintError, apsw.AuthError) as problem:
         raise Rejected("invalid", f"the tables of the contract cannot be created: {problem}") from problem

@@ -7,17 +7,21 @@ time; it is rebuilt from the rows. Use it on one thread at a time.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Collection
-from contextlib import suppress
-from operator import itemgetter
+import shutil
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
 from typing import Any, NamedTuple, cast
 
 import apsw
 
+from ..errors import Rejected
 from ..model import Key
 from ..schema.contract import Contract
 from ..schema.search_indexes import SearchIndex, search_indexes
 from ..schema.tokenizer import register_tokenizer
+from ..sql.sql_guard import PROJECT_MEMORY_BYTES, SqlGuard
+from ..storage.checksums import PAGE_SIZE
 from ..storage.project_databases import ProjectDatabases, read_contract
 from ..sync.changed_rows import changed_keys
 from ..sync.project_log import DIGEST_AT
@@ -34,6 +38,12 @@ HAS_STAMP = "SELECT 1 FROM main.sqlite_schema WHERE name='_stamp'"
 INSERT_STAMP = 'INSERT INTO "_stamp" VALUES(?,?,?,?)'
 SELECT_STAMP = 'SELECT seq, version, digest, layout FROM "_stamp"'
 SELECT_INDEXED_SEQ = 'SELECT seq FROM search."_stamp"'
+#: Time limit for building or updating the indexes.
+INDEX_SECONDS = 600.0
+#: The file may be this many times as large as data.db, plus some bytes. Defaults are indexed but not stored, so there
+#: is no natural limit.
+SIZE_FACTOR = 8
+SPARE_BYTES = 64 << 20
 
 
 class IndexState(NamedTuple):
@@ -121,7 +131,7 @@ class SearchFile:
 
     def _build(self, writer: apsw.Connection) -> None:
         """Index all current rows, with one statement per table, which lets other threads run."""
-        with transaction(writer):
+        with _limited_transaction(writer):
             current = self._read_state(writer, "data")
             writer.execute(CREATE_STAMP)
             for index in self._indexes:
@@ -149,7 +159,7 @@ class SearchFile:
         rows = changed_keys(log, indexed.version, current.version, [index.table.name for index in self._indexes])
         if rows is None:
             return False
-        with transaction(writer):
+        with _limited_transaction(writer):
             for index in self._indexes:
                 if keys := rows[index.table.name]:
                     _update(writer, reader, index, keys)
@@ -171,6 +181,24 @@ class SearchFile:
         self._layout = hashlib.sha256("\n".join(texts).encode()).hexdigest()
 
 
+@contextmanager
+def _limited_transaction(writer: apsw.Connection) -> Iterator[None]:
+    """Limit the time, the memory and the file size of a change to the indexes. Raises Rejected `over_budget`."""
+    pages = SIZE_FACTOR * writer.pragma("page_count", schema="data") + SPARE_BYTES // PAGE_SIZE
+    writer.pragma("max_page_count", pages, schema="main")
+    try:
+        with transaction(writer), SqlGuard(writer, max_memory=PROJECT_MEMORY_BYTES).within(INDEX_SECONDS):
+            yield
+    except Rejected as rejected:
+        raise Rejected("over_budget", f"cannot build the search indexes: {rejected.message}") from None
+    except apsw.FullError:  # SQLite reports the limit like a full disk
+        if shutil.disk_usage(Path(writer.filename).parent).free < pages * PAGE_SIZE:
+            raise
+        size = f"{pages * PAGE_SIZE >> 20} MiB"
+        advice = "index fewer properties, or shorten their defaults"
+        raise Rejected("over_budget", f"the search indexes of this project would exceed {size}; {advice}") from None
+
+
 def _update(writer: apsw.Connection, reader: apsw.Connection, index: SearchIndex, keys: Collection[Key]) -> None:
     """Update the index entries of these keys to what the reader sees.
 
@@ -180,6 +208,8 @@ def _update(writer: apsw.Connection, reader: apsw.Connection, index: SearchIndex
     removed = sorted(row for key in keys for row in writer.execute(index.delete_key, key).fetchall())
     for statement in index.remove:
         writer.executemany(statement, removed)
-    for into, select, width in index.parts("main", index.by_key):
-        rows = sorted((row for key in keys for row in reader.execute(select, key)), key=itemgetter(0))
+    parts = index.parts("main", index.by_key)
+    by_rowid = {row[0]: key for key in keys for row in reader.execute(parts[0].select, key)}
+    for into, select, width in parts:
+        rows = (row for rowid in sorted(by_rowid) for row in reader.execute(select, by_rowid[rowid]))
         writer.executemany(f"{into} VALUES({','.join('?' * width)})", rows)

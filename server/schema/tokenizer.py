@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import lru_cache
 from typing import cast
 
@@ -31,6 +31,10 @@ _FOLLOWING = f"\u1160-\u11ff\u3099\u309a\uff9e\uff9f{_VARIANTS}"
 _PIECE = re.compile(f"(?P<character>[{_SPACELESS}][{_FOLLOWING}]*)|[^{_SPACELESS}]+")
 #: Characters that most texts omit: Hebrew and Arabic vowel points, and the Arabic tatweel.
 _IGNORED = re.compile(f"[\u0591-\u05c7\u0610-\u061a\u0640\u064b-\u065f\u0670{_VARIANTS}]")
+#: Longer texts are split into blocks, because a list of tokens needs up to 70 times the memory of its text.
+BLOCK_BYTES = 64 << 10
+#: The start of a text up to its last space, or else up to the start of its last character.
+_BLOCK = re.compile(rb".*[ \n]|.+(?=[^\x80-\xbf])|.+", re.DOTALL)
 
 Tokens = list[tuple[int, int, str]]
 
@@ -43,7 +47,16 @@ def register_tokenizer(connection: apsw.Connection) -> None:
 def _tokenizer(connection: apsw.Connection, _: list[str]) -> apsw.Tokenizer:
     spaced = cast(Callable[..., Tokens], connection.fts5_tokenizer("unicode61", _SPACED))
 
-    def tokenize(text: bytes, flags: int, locale: str | None) -> Tokens:
+    def tokenize(text: bytes, flags: int, locale: str | None) -> Iterator[tuple[int, int, str]]:
+        start = 0
+        while start < len(text):
+            block = _BLOCK.match(text, start, start + BLOCK_BYTES) if len(text) - start > BLOCK_BYTES else None
+            end = len(text) if block is None else block.end()
+            tokens = tokenize_block(text[start:end], flags, locale)
+            yield from [(start + first, start + last, token) for first, last, token in tokens] if start else tokens
+            start = end
+
+    def tokenize_block(text: bytes, flags: int, locale: str | None) -> Tokens:
         if text.isascii():
             return spaced(text, flags, locale, include_colocated=False)
         tokens: Tokens = []

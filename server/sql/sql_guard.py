@@ -19,10 +19,13 @@ from ..errors import Rejected
 WRITE_SECONDS = 5.0
 #: Memory limit of a statement, for sorting, temporary tables and long values. A query process has SQLite enforce it.
 #:
-#: Server functions run in the server, and SQLite only reports the memory of the whole process. So there each increase
-#: is divided equally between the running statements, and the one with the largest total above this limit is
-#: interrupted.
+#: Server functions, upgrades and index builds run in the server, and SQLite only reports the memory of the whole
+#: process. So there each increase is divided equally between the running statements, and the one that is furthest
+#: above its limit is interrupted. So is the largest one, if they exceed the total together.
 MAX_MEMORY_BYTES = 256 << 20
+#: The limit for work on a whole project: an upgrade or an index build.
+PROJECT_MEMORY_BYTES = 1 << 30
+TOTAL_MEMORY_BYTES = 2 << 30
 #: Seconds between two checks of the running statements.
 CHECK_SECONDS = 0.05
 #: Checks without a new statement after which the watchdog's thread ends.
@@ -82,7 +85,13 @@ class SqlGuard(AbstractContextManager["SqlGuard"]):
     `denied`: what the authorizer has denied; `exceeded`: which limit was exceeded.
     """
 
-    def __init__(self, connection: apsw.Connection, killable: bool = False, watchdog: Watchdog | None = None) -> None:
+    def __init__(
+        self,
+        connection: apsw.Connection,
+        killable: bool = False,
+        watchdog: Watchdog | None = None,
+        max_memory: int = MAX_MEMORY_BYTES,
+    ) -> None:
         """`killable`: this process can be killed if a function takes too long."""
         self.connection = connection
         self._killable = killable
@@ -98,6 +107,7 @@ class SqlGuard(AbstractContextManager["SqlGuard"]):
         self.strict = False
         #: Estimated bytes of memory that the statement has taken.
         self.memory_used = 0.0
+        self.max_memory = max_memory
         self._deadline = 0.0
         self._is_read_only = connection.readonly("main")
         connection.authorizer = self._authorize
@@ -232,10 +242,15 @@ class Watchdog:
         self._used = used
         for guard in self._running:
             guard.check_limits(now, growth)
-        largest = max(self._running, key=lambda guard: guard.memory_used)
-        if largest.memory_used > MAX_MEMORY_BYTES:
-            largest.exceeded = f"the statement exceeded its memory limit of {MAX_MEMORY_BYTES >> 20} MiB"
-            largest.connection.interrupt()
+        worst = max(self._running, key=lambda guard: guard.memory_used - guard.max_memory)
+        if worst.memory_used > worst.max_memory:
+            worst.exceeded = f"the statement exceeded its memory limit of {worst.max_memory >> 20} MiB"
+        elif sum(guard.memory_used for guard in self._running) > TOTAL_MEMORY_BYTES:
+            worst = max(self._running, key=lambda guard: guard.memory_used)
+            worst.exceeded = "other statements are using the server's memory for SQL; try again later"
+        else:
+            return
+        worst.connection.interrupt()
 
     def _watch(self) -> None:
         while True:

@@ -44,7 +44,7 @@ class _TemporaryFile(apsw.VFSFile):
             if self._reservation.size + growth > MAX_BYTES:
                 raise Rejected(
                     "over_budget",
-                    f"the mutation needs more than {MAX_BYTES >> 20} MiB of temporary files; split it into several",
+                    f"the write needs more than {MAX_BYTES >> 20} MiB of temporary files; change less at once",
                 )
             self._reservation.add(growth)
             self._size += growth

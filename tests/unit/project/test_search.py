@@ -8,7 +8,7 @@ import os
 import re
 from collections.abc import AsyncIterator, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from functools import partial
 from pathlib import Path
 from random import Random
@@ -19,6 +19,7 @@ import apsw
 import pytest
 
 from sharelite.cluster.single_node import SingleNode
+from sharelite.errors import Rejected
 from sharelite.model import Key, Statement
 from sharelite.project import project_sql
 from sharelite.project.open_pipeline import open_pipeline
@@ -26,6 +27,7 @@ from sharelite.project.project import Project
 from sharelite.project.project_search import SearchQuery, find
 from sharelite.schema.canonical_json import canonical
 from sharelite.schema.contract import Contract
+from sharelite.schema.tokenizer import BLOCK_BYTES, register_tokenizer
 from sharelite.sync.changed_rows import changed_keys
 from tests.support.in_process_workers import workers_on
 from tests.support.write_pipelines import EPOCH, Client, databases, delete, new_pipeline, publisher, put
@@ -274,5 +276,34 @@ def test_indexes_of_damaged_rows_are_deleted(tmp_path: Path) -> None:  # T1
             await project.rebuild("a row is not what was written")
             assert not (await find(project, SearchQuery("elm"))).rows
             assert (await find(project, SearchQuery("oak"))).rows
+
+    asyncio.run(scenario())
+
+
+@pytest.mark.parametrize("filler", ["elm ", "树", "é,"])
+def test_a_long_text_is_indexed_in_blocks(tmp_path: Path, filler: str) -> None:  # T3
+    text = filler * (3 * BLOCK_BYTES // len(filler.encode()) - 1) + " old oak"
+
+    async def scenario() -> None:
+        async with open_project(tmp_path, trees()) as (project, ann):
+            await project.mutate(ann.mutation(put("tree", "a", rank=text)))
+            assert (await find(project, SearchQuery("oak"))).rows
+            statement = "SELECT highlight(tree_fulltext, 0, '[', ']') FROM tree_fulltext('\"old oak\"')"
+            with closing(databases(tmp_path).search()) as search:
+                register_tokenizer(search)
+                assert search.execute(statement).get == text.replace("old oak", "[old oak]")
+
+    asyncio.run(scenario())
+
+
+def test_defaults_cannot_fill_the_disk_with_indexes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # T940
+    monkeypatch.setattr("sharelite.project.search_file.SPARE_BYTES", 0)
+
+    async def scenario() -> None:
+        async with open_project(tmp_path, trees(rank={**TEXT, "default": "x" * 100_000})) as (project, ann):
+            await project.mutate(ann.mutation(*[put("tree", str(number)) for number in range(100)]))
+            with pytest.raises(Rejected, match="search indexes of this project would exceed"):
+                await find(project, SearchQuery("oak"))
+            assert not list(tmp_path.glob("search-*"))
 
     asyncio.run(scenario())
