@@ -1,15 +1,18 @@
-"""Limits the memory, disk space and processes that requests hold at the same time."""
+"""Limits the memory, disk space and processes that requests and caches hold at the same time."""
 
 from __future__ import annotations
 
 import asyncio
 import threading
-from collections import Counter
-from collections.abc import AsyncIterator
+from collections import Counter, OrderedDict
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from typing import Generic, TypeVar
 from weakref import WeakValueDictionary
 
 from .errors import Unavailable
+
+T = TypeVar("T")
 
 #: Bytes of each reservation that do not count, so that large requests cannot keep small ones out.
 FREE_BYTES = 512 << 10
@@ -90,3 +93,28 @@ class SharedSlots:
     async def hold(self, holder: str) -> AsyncIterator[None]:
         async with self._shares.setdefault(holder, asyncio.Semaphore(self._share)), self._all:
             yield
+
+
+class SizedCache(Generic[T]):
+    """Keeps values up to a total size in bytes, and drops the least recently used ones. Thread-safe."""
+
+    def __init__(self, total: int) -> None:
+        self._total = total
+        self._lock = threading.Lock()
+        self._entries: OrderedDict[bytes, tuple[T, int]] = OrderedDict()
+        self.size = 0
+
+    def get(self, key: bytes, size: int, create: Callable[[], T]) -> T:
+        """Return the value of a key, creating it if necessary. `size` is its estimated memory."""
+        with self._lock:
+            if (entry := self._entries.get(key)) is not None:
+                self._entries.move_to_end(key)
+                return entry[0]
+        value = create()
+        with self._lock:
+            if size <= self._total and key not in self._entries:
+                self._entries[key] = value, size
+                self.size += size
+                while self.size > self._total:
+                    self.size -= self._entries.popitem(last=False)[1][1]
+        return value

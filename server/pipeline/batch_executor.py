@@ -46,7 +46,7 @@ COMMIT_COPIES = 7
 SCAN_COMMITS = 1000
 SCAN_BYTES = 8 << 20
 #: Number of older contracts whose edits can be translated without reading the contract again.
-MAX_CACHED_TRANSLATORS = 32
+MAX_CACHED_TRANSLATORS = 4
 #: The names in such an edit may mean other tables and properties here.
 UNKNOWN_CONTRACT = Rejection(
     "contract_changed",

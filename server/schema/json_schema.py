@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import math
 import sys
@@ -15,12 +16,13 @@ from typing import Any, TypeVar
 import jsonschema_rs
 import msgspec
 
+from ..budget import SizedCache
 from ..model import ValidationError
 from .canonical_json import canonical
 from .contract_document import ANNOTATIONS, Document
 from .contract_errors import Schema, join
 from .keywords import SCHEMA_KEYWORDS, SCHEMA_LIST_KEYWORDS, SCHEMA_MAP_KEYWORDS, walk_schemas
-from .pattern_matching import name_pattern, read_pattern
+from .pattern_matching import STATE_CACHE_BYTES, name_pattern, read_pattern
 from .reference_graph import MAX_VISITS
 from .unions import UNION_KEYWORDS, discriminator_of, tag_conditions
 from .validation_limits import INLINE_WORK, charge, other_process, spend, timed
@@ -36,15 +38,26 @@ LIGHT_WEIGHT = 8
 ERRORS_FACTOR = 10
 #: Work for each byte of a schema that is compiled. Each column has its own copy of the schemas that it refers to.
 COMPILE_FACTOR = 2
+#: Work for compiling one pattern of `patternProperties`, and for each unit of its `compiled_size`.
+NAME_PATTERN_WORK = 1000
+NAME_PATTERN_FACTOR = 10
+#: Memory of a compiled schema: for itself, and for each byte of its text (measured).
+COMPILED_BYTES = 2000
+COMPILED_FACTOR = 40
+#: Only a light schema up to this memory stays compiled for as long as its contract is in use.
+SMALL_COMPILED_BYTES = 8000
+
+#: The compiled schemas of all contracts, by the hash of their text.
+COMPILED = SizedCache[jsonschema_rs.Draft202012Validator](256 << 20)
 
 
 class _PatternKeyword:
     def __init__(self, parent_schema: Schema, value: Any, schema_path: list[str | int]) -> None:
-        self._pattern = read_pattern(value)
+        self._source = value
 
     def validate(self, instance: Any) -> None:
         if isinstance(instance, str):
-            self._pattern.check(instance)
+            read_pattern(self._source).check(instance)
 
 
 class _UniqueItemsKeyword:
@@ -64,25 +77,15 @@ class SchemaValidator:
     def __init__(self, schema: Schema, document: Schema) -> None:
         self._schema = schema
         self._document = Document(document, "")
-        #: The pointers that references lead to, and their numbers in the `$defs` of the copy.
-        self._targets: dict[str, int] = {}
-        prepared = self._prepare(schema)
-        definitions: Schema = {}
-        prepared["$defs"] = definitions
-        while pending := list(self._targets)[len(definitions) :]:
-            definitions |= {str(self._targets[each]): self._prepare(self._document.at(each)) for each in pending}
-        spend(COMPILE_FACTOR * len(json.dumps(prepared)))
-        self._validator = jsonschema_rs.Draft202012Validator(
-            prepared,
-            offline=True,
-            validate_formats=False,
-            pattern_options=jsonschema_rs.RegexOptions(),
-            keywords={"pattern": _PatternKeyword, "uniqueItems": _UniqueItemsKeyword},
-        )
+        copy = _EngineSchema(schema, self._document)
+        text = json.dumps(copy.value)
+        spend(COMPILE_FACTOR * len(text) + sum(NAME_PATTERN_WORK + NAME_PATTERN_FACTOR * n for n in copy.pattern_sizes))
+        self._hash = hashlib.sha256(text.encode()).digest()
+        self._size = COMPILED_BYTES + COMPILED_FACTOR * len(text) + STATE_CACHE_BYTES * len(copy.pattern_sizes)
+        compiled = COMPILED.get(self._hash, self._size, copy.compile)
         self._weight = _weight(schema, self._document)
-        self.is_valid: Callable[[Any], bool] = (
-            self._validator.is_valid if self._weight <= LIGHT_WEIGHT else self._is_valid_within_limits
-        )
+        is_cheap = self._weight <= LIGHT_WEIGHT and self._size <= SMALL_COMPILED_BYTES
+        self.is_valid: Callable[[Any], bool] = compiled.is_valid if is_cheap else self._is_valid_within_limits
 
     def errors(self, value: Any, pointer: str) -> Iterator[ValidationError]:
         """Yield at most MAX_ERRORS validation errors. `pointer` is the location of the value in its row."""
@@ -108,12 +111,15 @@ class SchemaValidator:
     def _texts(self) -> tuple[str, str]:
         return json.dumps(self._schema), sys.intern(json.dumps(self._document.value))
 
+    def _compiled(self) -> jsonschema_rs.Draft202012Validator:
+        return COMPILED.get(self._hash, self._size, lambda: _EngineSchema(self._schema, self._document).compile())
+
     def _check(self, value: Any) -> bool:
-        return self._validator.is_valid(value)
+        return self._compiled().is_valid(value)
 
     def _list_errors(self, value: Any, pointer: str) -> list[ValidationError]:
         errors = []
-        for error in islice(_causes(self._validator.iter_errors(value)), MAX_ERRORS):
+        for error in islice(_causes(self._compiled().iter_errors(value)), MAX_ERRORS):
             where = join(pointer, *error.instance_path)
             if isinstance(error.kind, jsonschema_rs.ValidationErrorKind.Required):
                 where = join(where, error.kind.property)
@@ -122,8 +128,32 @@ class SchemaValidator:
             errors.append(ValidationError(message, pointer=where))
         return errors
 
+
+class _EngineSchema:
+    """A copy of a schema for jsonschema-rs: numbered references, translated patterns, no annotations."""
+
+    def __init__(self, schema: Schema, document: Document) -> None:
+        self._document = document
+        #: The pointers that references lead to, and their numbers in the `$defs` of the copy.
+        self._targets: dict[str, int] = {}
+        #: The `compiled_size` of each pattern that jsonschema-rs compiles itself.
+        self.pattern_sizes: list[int] = []
+        self.value: Schema = self._prepare(schema)
+        definitions: Schema = {}
+        self.value["$defs"] = definitions
+        while pending := list(self._targets)[len(definitions) :]:
+            definitions |= {str(self._targets[each]): self._prepare(document.at(each)) for each in pending}
+
+    def compile(self) -> jsonschema_rs.Draft202012Validator:
+        return jsonschema_rs.Draft202012Validator(
+            self.value,
+            offline=True,
+            validate_formats=False,
+            pattern_options=jsonschema_rs.RegexOptions(dfa_size_limit=STATE_CACHE_BYTES),
+            keywords={"pattern": _PatternKeyword, "uniqueItems": _UniqueItemsKeyword},
+        )
+
     def _prepare(self, schema: Any) -> Any:
-        """Copy a schema for jsonschema-rs: numbered references, translated patterns, no annotations."""
         if not isinstance(schema, dict):
             return schema
         copy: Schema = {}
@@ -134,6 +164,7 @@ class SchemaValidator:
                 copy[name] = f"#/$defs/{self._targets.setdefault(self._document.target(value), len(self._targets))}"
             elif name == "patternProperties":
                 copy[name] = {name_pattern(pattern): self._prepare(inner) for pattern, inner in value.items()}
+                self.pattern_sizes += [read_pattern(pattern).compiled_size for pattern in value]
             elif name in SCHEMA_KEYWORDS:
                 copy[name] = self._prepare(value)
             elif name in SCHEMA_LIST_KEYWORDS:
@@ -183,7 +214,8 @@ def _own_weight(schema: Schema) -> int:
     patterns = [*schema.get("patternProperties", ()), *([schema["pattern"]] if "pattern" in schema else ())]
     members = [schema.get(name, ()) for name in ("enum", "required", "dependentRequired", *SCHEMA_LIST_KEYWORDS)]
     members += schema.get("dependentRequired", {}).values()
-    return len(schema.keys() - ANNOTATIONS) + sum(map(len, members)) + sum(read_pattern(each).size for each in patterns)
+    matching = sum(read_pattern(each).weight for each in patterns)
+    return len(schema.keys() - ANNOTATIONS) + sum(map(len, members)) + matching
 
 
 def _causes(errors: Iterable[jsonschema_rs.ValidationError]) -> Iterator[jsonschema_rs.ValidationError]:

@@ -29,6 +29,8 @@ MAX_NAME_PATTERN_SIZE = 128
 #: Limits on the size of a pattern times the length of a text. One match then takes a few seconds at worst.
 MAX_WORK = 100_000_000
 MAX_LOOKAHEAD_WORK = 1_000_000
+#: A step of `_LookaheadSearch` takes about as long as this many units of work (validation_limits.py).
+LOOKAHEAD_FACTOR = 20
 #: Limit on the `compiled_size` of all patterns of a contract together. One unit needs about 100 bytes and 1 µs.
 MAX_COMPILED_SIZE = 200_000
 #: Only a few patterns above this `compiled_size` stay compiled.
@@ -50,6 +52,8 @@ class Pattern:
         if self.size > MAX_SIZE:
             raise PatternRejected(f"the pattern {source!r} is too large: with its counts, over {MAX_SIZE:,} characters")
         self.longest_text = (MAX_LOOKAHEAD_WORK if self.has_lookahead else MAX_WORK) // self.size
+        #: Work for each character of a text.
+        self.weight = self.size * (LOOKAHEAD_FACTOR if self.has_lookahead else 1)
         self.text = self._flags + _engine_text(self._root)
         self.compiled_size = compiled_size_of(self._root)
 
