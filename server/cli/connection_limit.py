@@ -1,11 +1,19 @@
-"""Limits the connections of a server, so that they leave file descriptors for projects (SPEC W760)."""
+"""Limits the connections of a server, so that they leave file descriptors and memory for projects (SPEC W760, W940)."""
 
 from __future__ import annotations
 
 import asyncio
+from collections import Counter, defaultdict
+from collections.abc import Callable
 from ipaddress import IPv6Address, IPv6Network
 
 MAX_CONNECTIONS = 20_000
+#: Memory for what all connections have received but not processed, or have not sent yet.
+MAX_BUFFERED_BYTES = 1 << 30
+#: Smaller buffers are not counted.
+SMALL_BYTES = 16 << 10
+#: Beyond the limit, connections are closed until this part of it is used, so that this is rarely necessary.
+TARGET = 0.9
 
 
 class _Origin:
@@ -26,8 +34,12 @@ class ConnectionLimit:
     There is no fixed limit for an address, because all clients of a proxy have the same.
     """
 
-    def __init__(self, limit: int) -> None:
+    def __init__(self, limit: int, max_bytes: int = MAX_BUFFERED_BYTES) -> None:
         self._limit = limit
+        self._max_bytes = max_bytes
+        #: The bytes that each connection held when it was last measured, and the function that measures them.
+        self._buffers: dict[asyncio.Transport, tuple[int, Callable[[], int]]] = {}
+        self._bytes = 0
         self._origins: dict[str, _Origin] = {}
         self._origin_of: dict[asyncio.Transport, _Origin] = {}
 
@@ -48,7 +60,41 @@ class ConnectionLimit:
             (origin.idle if is_busy else origin.busy).pop(transport, None)
             (origin.busy if is_busy else origin.idle)[transport] = None
 
+    def count_buffers(self, transport: asyncio.Transport, measure: Callable[[], int]) -> None:
+        """Call this when the buffers of a connection have grown. This may abort it, or others."""
+        self._measure(transport, measure)
+        if self._bytes > self._max_bytes:
+            for each, (_, function) in list(self._buffers.items()):  # buffers shrink without notice
+                self._measure(each, function)
+            self._abort_largest()
+
+    def _measure(self, transport: asyncio.Transport, measure: Callable[[], int]) -> None:
+        self._forget_buffers(transport)
+        if (size := measure()) > SMALL_BYTES and transport in self._origin_of:
+            self._buffers[transport] = size, measure
+            self._bytes += size
+
+    def _forget_buffers(self, transport: asyncio.Transport) -> None:
+        if transport in self._buffers:
+            self._bytes -= self._buffers.pop(transport)[0]
+
+    def _abort_largest(self) -> None:
+        """The address that holds the most loses its largest connection, until enough memory is free."""
+        held = Counter[str]()
+        transports = defaultdict[str, list[asyncio.Transport]](list)
+        for transport, (size, _) in sorted(self._buffers.items(), key=lambda item: item[1][0]):
+            name = self._origin_of[transport].name
+            held[name] += size
+            transports[name].append(transport)
+        while self._bytes > TARGET * self._max_bytes:
+            name = max(held, key=held.__getitem__)
+            surplus = transports[name].pop()
+            held[name] -= self._buffers[surplus][0]
+            self.remove(surplus)
+            surplus.abort()
+
     def remove(self, transport: asyncio.Transport) -> None:
+        self._forget_buffers(transport)
         if (origin := self._origin_of.pop(transport, None)) is not None:
             origin.idle.pop(transport, None)
             origin.busy.pop(transport, None)

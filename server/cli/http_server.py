@@ -23,9 +23,10 @@ from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIO
 from websockets.frames import Frame
 
 from ..api.http import error_responses
+from ..budget import FREE_BYTES
 from ..config import Limits
 from ..platforms import system
-from .connection_limit import MAX_CONNECTIONS, ConnectionLimit
+from .connection_limit import MAX_BUFFERED_BYTES, MAX_CONNECTIONS, ConnectionLimit
 
 LIMITS = Limits()
 #: Time limit for receiving the head of a request.
@@ -40,6 +41,8 @@ MAX_PINGS_PER_SECOND = 200
 MAX_FRAGMENTS = 256
 #: Maximum unsent bytes for a client that does not read: two of the largest messages.
 MAX_UNREAD_BYTES = 4 * 1024 * 1024
+#: Memory of a parsed request that waits behind another one on its connection.
+PIPELINED_BYTES = 4096
 #: A client that reads nothing of a response for this long is disconnected.
 UNREAD_SECONDS = 60.0
 #: Time for a client to read the remaining data after a websocket was closed.
@@ -69,6 +72,8 @@ class HttpProtocol(HttpToolsProtocol):
         self._head_bytes = 0
         #: Data of a request that waits for its project's turn.
         self._deferred = b""
+        #: Bytes of the requests that have no complete response yet.
+        self._received = 0
         self._head_timer: asyncio.TimerHandle | None = None
         self._body_timer: asyncio.TimerHandle | None = None
         self._reader_timer: asyncio.TimerHandle | None = None
@@ -87,6 +92,7 @@ class HttpProtocol(HttpToolsProtocol):
         """Parse a request about a project only when it is the project's turn, because parsing hundreds of them at once
         would delay all others."""
         self._unset_keepalive_if_required()
+        self._received += len(data)
         if self._deferred:
             self._deferred += data
             self.transport.pause_reading()
@@ -96,6 +102,13 @@ class HttpProtocol(HttpToolsProtocol):
             self._schedule(project[1].decode("latin-1"), self._parse_deferred)
         else:
             self._parse(data)
+        if self._deferred:
+            self._limit.count_buffers(self.transport, self._buffered)
+
+    def _buffered(self) -> int:
+        """The memory of this connection that no `Reservation` counts. A response that waits may have unread rows."""
+        requests = min(self._received, 2 * FREE_BYTES) + PIPELINED_BYTES * len(self.pipeline)
+        return requests + self.transport.get_write_buffer_size() + (FREE_BYTES if self.flow.write_paused else 0)
 
     def _parse_deferred(self) -> None:
         data = self._deferred
@@ -125,6 +138,7 @@ class HttpProtocol(HttpToolsProtocol):
                 self._reject("400 Bad Request", "bad_request", "the request is not HTTP")
             if self._in_head and self._head_bytes >= LIMITS.header:
                 self._reject("431 Request Header Fields Too Large", "too_large", "headers: at most 32 KiB")
+        self._limit.count_buffers(self.transport, self._buffered)
 
     def on_message_begin(self) -> None:
         super().on_message_begin()
@@ -149,6 +163,8 @@ class HttpProtocol(HttpToolsProtocol):
         """If the response ends before the request body, give the client some time to read it, but do not accept data
         forever."""
         self._limit.set_busy(self.transport, bool(self.pipeline))
+        if not self.pipeline:
+            self._received = len(self._deferred)
         super().on_response_complete()
         if not self._in_head:
             self._body_timer = self.loop.call_later(LINGER_SECONDS, self.transport.close)
@@ -162,6 +178,7 @@ class HttpProtocol(HttpToolsProtocol):
     def pause_writing(self) -> None:
         super().pause_writing()
         self._start_reader_timer()
+        self._limit.count_buffers(self.transport, self._buffered)
 
     def resume_writing(self) -> None:
         super().resume_writing()
@@ -240,6 +257,8 @@ class WebsocketProtocol(WebSocketsSansIOProtocol):
     """Websockets with limits for tiny frames, pings, and clients that do not read."""
 
     _unparsed = b""
+    #: Bytes received since the application last had all complete messages.
+    _received = 0
     _pings = 0
     _second = 0.0
 
@@ -252,12 +271,26 @@ class WebsocketProtocol(WebSocketsSansIOProtocol):
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
+        self._received = self._unprocessed() + len(data)
         if self._unparsed:
             self._unparsed += data
             if len(self._unparsed) > MAX_UNREAD_BYTES:
                 self.transport.abort()
         else:
             self._parse(data)
+        self._limit.count_buffers(self.transport, self._buffered)
+
+    def pause_writing(self) -> None:
+        super().pause_writing()
+        self._limit.count_buffers(self.transport, self._buffered)
+
+    def _unprocessed(self) -> int:
+        if not self.queue.empty():
+            return self._received
+        return len(self._unparsed) + len(self.conn.reader.buffer) + sum(map(len, self.frames))
+
+    def _buffered(self) -> int:
+        return self._unprocessed() + self.transport.get_write_buffer_size()
 
     def _parse(self, data: bytes) -> None:
         """Parse for a short time; continue after other connections had a chance to run."""
@@ -337,7 +370,7 @@ class HttpServer(uvicorn.Server):
 
 def uvicorn_config(app: ASGIApp, schedule: Schedule = run_now, **more: Any) -> uvicorn.Config:
     """The uvicorn configuration of Sharelite. `schedule`: see `Sharelite.schedule`."""
-    limit = ConnectionLimit(min(MAX_CONNECTIONS, system.open_file_limit() // 2))
+    limit = ConnectionLimit(min(MAX_CONNECTIONS, system.open_file_limit() // 2), MAX_BUFFERED_BYTES)
     return uvicorn.Config(
         app,
         http=partial(HttpProtocol, schedule, limit),  # type: ignore[arg-type]

@@ -4,13 +4,19 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Any
+
+import pytest
 
 from sharelite.cli.http_server import HttpServer, uvicorn_config
 from sharelite.cli.serve import bind_socket
 
 REQUEST = b"GET /v1/projects/%b HTTP/1.1\r\nhost: localhost\r\n\r\n"
+UPGRADE = (
+    b"GET / HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n"
+    b"sec-websocket-key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n"
+)
 
 
 def test_the_keep_alive_timeout_does_not_end_a_pipelined_request() -> None:
@@ -54,4 +60,44 @@ async def _send_two_requests() -> None:
             assert (await reader.readuntil(b"\r\n\r\n")).startswith(b"HTTP/1.1 204 ")
         writer.close()
         server.should_exit = True
+        await serving
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        b"POST / HTTP/1.1\r\nhost: localhost\r\ncontent-length: 900000\r\n\r\n" + bytes(400_000),
+        REQUEST % b"a" * 100,
+        UPGRADE + b"\x82\xff" + (900_000).to_bytes(8) + bytes(400_000),
+        b"GET /large HTTP/1.1\r\nhost: localhost\r\n\r\n",
+    ],
+    ids=["part of a body", "pipelined requests", "part of a frame", "unread response"],
+)
+def test_buffers_beyond_the_total_cost_a_connection(data: bytes, monkeypatch: pytest.MonkeyPatch) -> None:  # W940
+    monkeypatch.setattr("sharelite.cli.http_server.MAX_BUFFERED_BYTES", 300_000)
+    asyncio.run(asyncio.wait_for(_send_until_disconnected(data), 30))
+
+
+async def _send_until_disconnected(data: bytes) -> None:
+    ready = asyncio.Event()
+
+    async def app(scope: Any, receive: Any, send: Any) -> None:
+        if scope["type"] == "websocket":
+            await send({"type": "websocket.accept"})
+        elif scope["path"] == "/large":
+            await send({"type": "http.response.start", "status": 200, "headers": []})
+            await send({"type": "http.response.body", "body": bytes(20_000_000), "more_body": True})
+        while not (await receive())["type"].endswith("disconnect"):
+            pass
+
+    server = HttpServer(uvicorn_config(app, lifespan="off"), ready.set, lambda: asyncio.sleep(0))
+    with closing(bind_socket("127.0.0.1", 0)) as listener:
+        serving = asyncio.create_task(server.serve([listener]))
+        await ready.wait()
+        reader, writer = await asyncio.open_connection(*listener.getsockname())
+        writer.write(data)
+        with suppress(ConnectionError):
+            await reader.read()
+        writer.close()
+        server.should_exit = server.force_exit = True
         await serving

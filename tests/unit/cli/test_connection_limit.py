@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 
 import pytest
 
@@ -38,3 +39,25 @@ def test_idle_connections_are_closed_first_and_closed_ones_make_room() -> None: 
     limit.remove(connections[0])
 
     assert Connection(limit, "10.0.0.1").is_open
+
+
+def test_the_address_that_buffers_the_most_loses_its_largest_connection() -> None:  # W940
+    limit = ConnectionLimit(10, 1_000_000)
+    honest, *hostile = [Connection(limit, address) for address in ["10.0.0.2", *["10.0.0.1"] * 3]]
+
+    for connection, size in zip([honest, *hostile], [400_000, 200_000, 300_000, 200_000], strict=True):
+        limit.count_buffers(connection, partial(int, size))
+
+    assert [each.is_open for each in (honest, *hostile)] == [True, True, False, True]
+
+
+def test_buffers_that_have_shrunk_make_room() -> None:  # W940
+    limit = ConnectionLimit(10, 1_000_000)
+    first, second = Connection(limit, "10.0.0.1"), Connection(limit, "10.0.0.1")
+    buffer = bytearray(800_000)
+    limit.count_buffers(first, lambda: len(buffer))
+    buffer.clear()
+
+    limit.count_buffers(second, lambda: 800_000)
+
+    assert first.is_open and second.is_open
