@@ -53,7 +53,8 @@ def test_the_address_that_buffers_the_most_loses_its_largest_connection() -> Non
 
 def test_buffers_that_have_shrunk_make_room() -> None:  # W940
     limit = ConnectionLimit(10, 1_000_000)
-    first, second = Connection(limit, "10.0.0.1"), Connection(limit, "10.0.0.1")
+    first = Connection(limit, "10.0.0.1")
+    second = Connection(limit, "10.0.0.1")
     buffer = bytearray(800_000)
     limit.count_buffers(first, lambda: len(buffer))
     buffer.clear()
