@@ -24,12 +24,12 @@ from starlette.applications import Starlette
 from starlette.types import ASGIApp
 
 from .api import embedded
-from .api.http.backend import Backend, Backup
+from .api.http.backend import Backend
 from .api.http.leader_proxy import LeaderProxy, forwarded_request_handler
 from .api.http.middleware import RequestGuard
 from .api.http.routes import all_routes
 from .api.websocket.websockets import WebSockets
-from .auth import Authenticate, Authorizer, local
+from .auth import Authenticate, local
 from .backup.backup_scheduler import BackupScheduler
 from .backup.backup_worker import BackupWorker
 from .backup.restore_service import RestoreService
@@ -52,6 +52,9 @@ from .replication.cluster_node import ClusterNode
 from .replication.joining import resolve_identity
 from .schema.contract import Contract
 from .schema.contract_files import SUFFIX, read
+from .service.follower_requests import answer_follower
+from .service.permissions import Authorizer
+from .service.services import Backup, Services
 from .storage.directory_lock import DirectoryLock
 from .storage.files import Files
 from .storage.node_identity import ClusterIdentity, NodeIdentity, finish_leaving, identity, in_cluster
@@ -210,7 +213,7 @@ class Sharelite(Starlette):
 
         Call it on the event loop of the server. Raises NotFound, CursorGone.
         """
-        return embedded.follow(self._running_backend(), project, after)
+        return embedded.follow(self._running_backend().services, project, after)
 
     async def sql(
         self, project: str, *statements: str | Statement, user: str = "application", tag: str | None = None
@@ -222,7 +225,7 @@ class Sharelite(Starlette):
         the validation errors of a rejection.
         """
         run = [Statement(each) if isinstance(each, str) else each for each in statements]
-        return await embedded.run(self._running_backend().catalog, project, tuple(run), user, tag)
+        return await embedded.run(self._running_backend().services, project, tuple(run), user, tag)
 
     def _running_backend(self) -> Backend:
         backend: Backend | None = self.state.backend
@@ -234,9 +237,9 @@ class Sharelite(Starlette):
         """Close all websockets with a goodbye message, and end streaming responses."""
         backend: Backend | None = self.state.backend
         if backend is not None:
-            backend.stop()
+            backend.services.stop()
             await backend.sql_sockets.stop()
-            await backend.transactions.close()
+            await backend.services.transactions.close()
             await backend.sockets.stop()
 
     @asynccontextmanager
@@ -280,26 +283,15 @@ class Sharelite(Starlette):
         maintenance = SnapshotMaintenance(catalog, settings.snapshots, workers.reads)
         texts = TextCompaction(catalog)
         backup = None if settings.backup is None else self._backup(settings.backup, catalog)
-        sockets = WebSockets(
-            catalog, self._authorizer, settings, self.metrics, signer, None if node is None else node.links
-        )
-        backend = Backend(
-            catalog,
-            self._authorizer,
-            sockets,
-            settings,
-            self.metrics,
-            signer,
-            node,
-            imports,
-            exports,
-            texts,
-            backup,
-        )
+        services = Services(catalog, self._authorizer, self.metrics, signer, node, imports, exports, texts, backup)
+        sockets = WebSockets(services, settings)
+        backend = Backend(services, sockets, settings)
+        services.on_access_change.append(sockets.update_rights)
         catalog.on_stop.append(backend.on_project_stopped)
         if node is not None:
             node.replicated_catalog.on_project_change.append(sockets.update_rights)
             node.divergence.on_quarantine.append(backend.disconnect)
+            node.links.handle("sql", partial(answer_follower, services, node))
         for start in (imports.start, exports.start):
             await asyncio.get_running_loop().run_in_executor(workers.reads, start)
         stack.push_async_callback(exports.close)

@@ -1,4 +1,4 @@
-"""Identities, roles and access checks (SPEC P).
+"""Identities and roles (SPEC P). `service/permissions.py` says what each role allows.
 
 Identities come from access tokens (`tokens.py`) or from the authentication of an application that embeds the server.
 """
@@ -6,15 +6,15 @@ Identities come from access tokens (`tokens.py`) or from the authentication of a
 from __future__ import annotations
 
 import re
+import time
 from collections.abc import Awaitable, Callable, Mapping
 from functools import lru_cache
 from itertools import chain
-from typing import Literal, Protocol
+from typing import Literal
 
 from msgspec import Struct
 from starlette.requests import HTTPConnection
 
-from .errors import Forbidden, NotFound, Unauthenticated
 from .names import folded
 
 Role = Literal["reader", "editor", "owner"]
@@ -46,6 +46,10 @@ class Identity(Struct, frozen=True):
     @property
     def anonymous(self) -> bool:
         return self.user == ANONYMOUS
+
+    @property
+    def is_expired(self) -> bool:
+        return self.expires is not None and time.time() > self.expires + LEEWAY_SECONDS
 
     def role(self, name: str, id: str | None = None) -> Role | None:
         """The strongest role for a project. `id` is None for a project that does not exist yet."""
@@ -89,63 +93,6 @@ def rate_limit_key(identity: Identity, connection: HTTPConnection) -> str:
     """The name under which limits count a client: its user, or its address if it has no token."""
     address = connection.client.host if connection.client is not None else ""
     return f"address {address}" if identity.anonymous else f"user {identity.user}"
-
-
-class NamedProject(Protocol):
-    """The properties of a project that access checks need."""
-
-    @property
-    def id(self) -> str: ...
-    @property
-    def name(self) -> str: ...
-    @property
-    def public(self) -> bool: ...
-
-
-class Authorizer:
-    """Checks access to projects. `public`: patterns of projects that anyone can read."""
-
-    def __init__(self, authenticate: Authenticate, public: tuple[str, ...] = ()) -> None:
-        self._authenticate = authenticate
-        self._public = Identity(ANONYMOUS, tuple((pattern, "reader") for pattern in public))
-
-    async def identify(self, token: str | None, connection: HTTPConnection) -> Identity:
-        """The identity behind a token, or an anonymous one if there is no token. Raises Unauthenticated for an invalid
-        token."""
-        identity = await self._authenticate(token, connection)
-        if identity is None and token is not None:
-            raise Unauthenticated
-        return identity or ANONYMOUS_IDENTITY
-
-    def role(self, identity: Identity, project: NamedProject) -> Role | None:
-        public_role: Role | None = "reader" if project.public else self._public.role(project.name, project.id)
-        return max(identity.role(project.name, project.id), public_role, key=RANK.__getitem__)
-
-    def edits(self, identity: Identity, project: NamedProject) -> tuple[str, ...]:
-        """What a reader may edit in a project."""
-        return identity.may_edit(project.name, project.id)
-
-    def require_project_role(self, identity: Identity, project: NamedProject, needed: Role) -> Role:
-        """The user's role for a project. Raises Forbidden, Unauthenticated, and NotFound for projects that the user
-        may not read, as if they did not exist."""
-        role = self.role(identity, project)
-        if role is None:
-            raise Unauthenticated if identity.anonymous else NotFound("project", project.id)
-        if RANK[role] < RANK[needed]:
-            raise Unauthenticated if identity.anonymous else Forbidden(needed, role)
-        return role
-
-    def require_user(self, identity: Identity) -> None:
-        """Requires any valid token. Raises Unauthenticated."""
-        if identity.anonymous:
-            raise Unauthenticated
-
-    def require_role(self, identity: Identity, needed: Role, name: str | None = None, id: str | None = None) -> None:
-        """Requires a role for a project with this name, or (None) for things that belong to no project. `id`: of an
-        existing project. Raises Forbidden, Unauthenticated."""
-        role = identity.role_everywhere() if name is None else identity.role(name, id)
-        if RANK[role] < RANK[needed]:
-            raise Unauthenticated if identity.anonymous else Forbidden(needed, role)
 
 
 def covers(grant: str, name: str, id: str | None) -> bool:

@@ -20,6 +20,7 @@ SERVER_LAYERS: Layers = (
     ("__main__", "cli"),
     ("app",),
     ("api",),
+    ("service",),
     ("replication",),
     ("transfer", "backup"),
     ("catalog",),

@@ -127,8 +127,8 @@ async def _restore_project(
     app = create_app(data, backup=address if replace else None)
     async with app.running():
         backend: Backend = app.state.backend
-        if backend.backup is not None:
-            restores = backend.backup.restores
+        if backend.services.backup is not None:
+            restores = backend.services.backup.restores
             restores.restore_files = restore_files
             record = backend.catalog.projects.by_name(project) or backend.catalog.projects.get(project)
             done = await restores.restore_in_place(record, point)

@@ -178,7 +178,7 @@ class Forwarding:
         if leader is None or leader == self._links.me:
             raise NotLeading
         try:
-            packed = await _offload_if_large(mutation_codec.encode, mutation, mutation.size)
+            packed = await offload_if_large(mutation_codec.encode, mutation, mutation.size)
             answer = await self._links.request(leader, "mutate", [project.id, packed], seconds, ANSWER_SECONDS)
         except RemoteError as error:
             raise _local_error(error) from None
@@ -190,7 +190,7 @@ class Forwarding:
         id, packed = content
         if not self._cluster.leading:
             raise WrongNode
-        mutation: Mutation = await _offload_if_large(mutation_codec.decode, packed, len(packed))
+        mutation: Mutation = await offload_if_large(mutation_codec.decode, packed, len(packed))
         try:
             async with self._hold(id) as project:
                 return mutation_codec.encode(await asyncio.shield(project.submit(mutation)))
@@ -198,7 +198,7 @@ class Forwarding:
             raise WrongNode from None
 
 
-async def _offload_if_large(function: Callable[[Any], Any], value: Any, size: int) -> Any:
+async def offload_if_large(function: Callable[[Any], Any], value: Any, size: int) -> Any:
     """Call a function, on a worker thread if the value is large."""
     return await asyncio.to_thread(function, value) if size > LARGE_BYTES else function(value)
 

@@ -400,11 +400,6 @@ class InteractiveTransactions:
             self._clients.pop(gone, None)
 
 
-def allowed_mode(mode: Mode, role: str) -> Mode:
-    """The mode that a role permits: readers always get a read-only transaction."""
-    return "read_only" if role == "reader" else mode
-
-
 @uncancelled
 async def resolve_lost_commit(
     project: Project, user: str, id: MutationId, transaction: str, why: str = "the transaction has ended"

@@ -8,7 +8,7 @@ import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import aclosing
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec import structs
 
@@ -49,6 +49,12 @@ class StatementRejected(ShareliteError):
         self.message = rejection.message
         self.errors = rejection.errors
         self.version = outcome.version
+
+
+class ResponseEnd(NamedTuple):
+    """The response to a request, without the rows that were streamed before it."""
+
+    json: bytes
 
 
 async def run(project: Project, request: SqlRequest, user: str) -> bytes:
@@ -183,7 +189,7 @@ async def read_results(project: Project, statements: Sequence[Statement]) -> tup
     )
 
 
-def stream_results(project: Project, request: SqlRequest) -> AsyncGenerator[bytes]:
+def stream_results(project: Project, request: SqlRequest) -> AsyncGenerator[bytes | ResponseEnd]:
     """Stream the rows of long reads, then the response body."""
     return stream(project, lambda spool: _read_in_process(project, request, reads.read, spool.put))
 
@@ -196,7 +202,7 @@ def stream_lines(project: Project, request: SqlRequest) -> AsyncGenerator[bytes]
     )
 
 
-async def stream(project: Project, begin: Callable[[Spool], Awaitable[bytes]]) -> AsyncGenerator[bytes]:
+async def stream(project: Project, begin: Callable[[Spool], Awaitable[bytes]]) -> AsyncGenerator[bytes | ResponseEnd]:
     """Stream what a reader writes to a spool, then its return value. A slow consumer does not slow the reader down."""
     loop = asyncio.get_running_loop()
     progressed = asyncio.Event()
@@ -204,9 +210,10 @@ async def stream(project: Project, begin: Callable[[Spool], Awaitable[bytes]]) -
     def wake() -> None:
         loop.call_soon_threadsafe(progressed.set)
 
-    async def read() -> None:
-        if last := await begin(spool):
-            spool.put_last(last)
+    async def read() -> ResponseEnd:
+        last = await begin(spool)
+        spool.reserve(len(last))
+        return ResponseEnd(last)
 
     holder = f"project {project.id}"
     spool = Spool(wake, Reservation(project.memory, holder), Reservation(project.disk, holder))
@@ -221,26 +228,27 @@ async def stream(project: Project, begin: Callable[[Spool], Awaitable[bytes]]) -
                 break
             else:
                 await progressed.wait()
-        await reading
+        yield await reading
     finally:
         spool.abandon()
         reading.cancel()
 
 
-async def _with_error_line(pieces: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
+async def _with_error_line(pieces: AsyncGenerator[bytes | ResponseEnd]) -> AsyncGenerator[bytes]:
     has_started = False
     try:
         async with aclosing(pieces):
             async for piece in pieces:
-                has_started = True
-                yield piece
+                if isinstance(piece, bytes):  # the lines are the whole response
+                    has_started = True
+                    yield piece
     except ShareliteError as problem:
         if not has_started:
             raise
         yield sql_responses.error(problem) + b"\n"
 
 
-def _on_read_done(done: asyncio.Future[None], progressed: asyncio.Event) -> None:
+def _on_read_done(done: asyncio.Future[ResponseEnd], progressed: asyncio.Event) -> None:
     """Retrieve the exception, so that asyncio does not log it if the consumer has gone."""
     if not done.cancelled():
         done.exception()

@@ -20,9 +20,6 @@ if TYPE_CHECKING:
     from .cluster_node import ClusterNode
 
 Header = tuple[bytes, bytes]
-#: Header set by nodes only, never copied from a client: the request belongs to an SQL websocket.
-FROM_WEBSOCKET = "sharelite-from-websocket"
-JSON: Header = (b"content-type", b"application/json")
 #: Routes whose time depends on the amount of data. The leader gets as long for them as for a mutation.
 BULK_ROUTES = re.compile(r"/v1/projects/[^/]+/(csv|rollback|merge)|/v1/contracts/[^/]+")
 
@@ -32,9 +29,9 @@ async def forward_to_leader(
     identity: Identity,
     method: str,
     path: str,
-    body: bytes = b"",
-    query: bytes = b"",
-    headers: Iterable[Header] = (JSON,),
+    body: bytes,
+    query: bytes,
+    headers: Iterable[Header],
 ) -> tuple[int, int, list[Header], bytes]:
     """Return the cluster's index after the request, the status, headers and body. Raises NotLeading (the request had no
     effect), MutationOutcomeUnknown, ForwardedError."""

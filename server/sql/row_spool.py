@@ -54,11 +54,10 @@ class Spool:
                 self._parts.append(self._write(data))
         self._wake()
 
-    def put_last(self, data: bytes) -> None:
-        """Add the end of the response, which stays in memory. Raises Unavailable."""
+    def reserve(self, size: int) -> None:
+        """Count the end of the response, which the caller keeps in memory. Raises Unavailable."""
         with self._lock:
-            self._memory.add(len(data))
-            self._parts.append(data)
+            self._memory.add(size)
 
     def take(self) -> bytes | None:
         """Return the next bytes, or None if there are none yet. Raises Unavailable."""

@@ -146,25 +146,6 @@ def decode(raw: bytes | str, prepared: Mapping[int, str] | None = None) -> SqlRe
     )
 
 
-def inline_prepared(raw: str, prepared: Mapping[int, str]) -> bytes:
-    """Convert a websocket message to a request body for another node, with the SQL text of its prepared statements.
-    Raises BadRequest."""
-    try:
-        body = msgspec.json.decode(raw, type=dict[str, Raw])
-        entries = msgspec.json.decode(body["statements"], type=list[str | dict[str, Raw]])
-    except (msgspec.DecodeError, KeyError, UnicodeError, RecursionError) as problem:
-        raise BadRequest(f"the body: {problem}") from None
-    for index, each in enumerate(entries):
-        if isinstance(each, dict) and "prepared" in each:
-            number = each.pop("prepared")
-            sql = prepared.get(msgspec.json.decode(number))
-            if sql is None:
-                raise BadRequest(f"statements/{index}: there is no prepared statement {bytes(number)[:20]!r}")
-            each["sql"] = Raw(msgspec.json.encode(sql))
-    rest = {name: value for name, value in body.items() if name not in ("type", "n", "statements")}
-    return msgspec.json.encode({"statements": entries, **rest})
-
-
 def valid_tag(tag: str | None) -> str | None:
     if tag is not None and len(tag) > 256:
         raise BadRequest("tag: at most 256 characters")

@@ -52,7 +52,7 @@ class ResponsePieces:
         self._buffer.append(rows(chunk))
         self._size += len(self._buffer[-1])
         if self._size > PIECE_BYTES:  # sent at once, so that only one copy of a long value exists meanwhile
-            piece = b'"statement":%d,"rows":[%b]' % (self._index, self.rest())
+            piece = b'{"statement":%d,"rows":[%b]}' % (self._index, self.rest())
             self._buffer = []
             self._size = 0
             self._put(piece)

@@ -143,7 +143,7 @@ def test_viewers_of_retired_versions_continue_with_a_newer_one(chromium: Browser
             server.http.head(f"/v1/projects/{project}/db").raise_for_status()
             if turn < 5:
                 page.evaluate(opened + " project, pollSeconds: 0 }))", [project])
-        snapshots = server.app.state.backend.snapshot_stores.of(project)
+        snapshots = server.app.state.backend.catalog.snapshot_stores.of(project)
         assert len(snapshots.retire_old(SnapshotPolicy(keep_unread_seconds=0, keep_read_seconds=0), 1e12)) == 5
         assert page.evaluate(f"Promise.all(viewers.map((viewer) => {fetch}))") == [["retired", True]] * 5
         assert page.evaluate("Promise.all(viewers.map((viewer) => viewer.refresh()))") == [True] * 5

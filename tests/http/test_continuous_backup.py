@@ -137,7 +137,7 @@ def test_a_missed_deletion_is_found_after_a_restart(tmp_path: Path, monkeypatch:
 def test_a_killed_backup_process_is_restarted(server: ServerThread) -> None:  # A4
     project = server.project()
     wait_for_backup(backup_of(server), project, 1)
-    os.kill(server.app.state.backend.backup.scheduler.pid, signal.SIGKILL)
+    os.kill(server.app.state.backend.services.backup.scheduler.pid, signal.SIGKILL)
     note(server, project, "one")
     wait_for_backup(backup_of(server), project, 2)
 

@@ -62,7 +62,7 @@ def retire_snapshot(server: ServerThread, project: str) -> dict[str, Any]:
     described = snapshot(server, project)
     write(server, project, 1, "later")
     server.http.head(f"/v1/projects/{project}/db")
-    snapshots = server.app.state.backend.snapshot_stores.of(project)
+    snapshots = server.app.state.backend.catalog.snapshot_stores.of(project)
     snapshots.retire_old(SnapshotPolicy(keep_unread_seconds=0, keep_read_seconds=0), 1e12)
     return described
 
@@ -260,7 +260,7 @@ def test_a_retired_snapshot_returns_the_url_of_the_newest(server: ServerThread, 
         server.http.head(f"/v1/projects/{project}/db")
     whole = anonymous(server, old[0])
     assert whole.status_code == 200
-    snapshots = server.app.state.backend.snapshot_stores.of(project)
+    snapshots = server.app.state.backend.catalog.snapshot_stores.of(project)
     assert len(snapshots.retire_old(SnapshotPolicy(keep_unread_seconds=0, keep_read_seconds=0), 1e12)) == 5
     for url in old:
         answer = server.http.get(url.partition("?")[0], headers={"range": "bytes=0-99"})
@@ -280,7 +280,7 @@ def test_a_damaged_chunk_is_rebuilt_and_never_sent(server: ServerThread, project
     url = snapshot(server, project)["url"]
     database = f"/v1/projects/{project}/db"
     whole = anonymous(server, url).content
-    snapshot_stores = server.app.state.backend.snapshot_stores
+    snapshot_stores = server.app.state.backend.catalog.snapshot_stores
     newest = snapshot_stores.of(project).newest()
     path, other = (snapshot_stores.chunks.path(newest.manifest.chunk(index)) for index in (1, 2))
     content = path.read_bytes()
@@ -304,7 +304,7 @@ def test_a_damaged_older_snapshot_is_gone_and_names_its_successor(
     server: ServerThread, project: str
 ) -> None:  # I17, I8
     url = snapshot(server, project)["url"]
-    snapshot_stores = server.app.state.backend.snapshot_stores
+    snapshot_stores = server.app.state.backend.catalog.snapshot_stores
     path = snapshot_stores.chunks.path(snapshot_stores.of(project).newest().manifest.chunk(0))
     write(server, project, 1, "later")
     server.http.head(f"/v1/projects/{project}/db").raise_for_status()

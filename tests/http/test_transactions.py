@@ -452,7 +452,7 @@ def test_a_rollback_over_http_interrupts_the_running_statement(server: ServerThr
     body = {"statements": [ENDLESS]}
     running = threading.Thread(target=lambda: answers.append(server.http.post(f"{address}/sql", json=body)))
     running.start()
-    transaction = server.app.state.backend.transactions._open[begin_response.json()["transaction"]]
+    transaction = server.app.state.backend.services.transactions._open[begin_response.json()["transaction"]]
     while not transaction._busy:
         threading.Event().wait(0.01)
     assert server.http.delete(address).status_code == 204

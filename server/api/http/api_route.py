@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Awaitable, Callable
-from contextlib import AbstractAsyncContextManager
-from functools import partial
-from inspect import isroutine
-from typing import Any, Literal, get_type_hints
+from typing import Annotated, Any, TypeVar, get_args, get_origin, get_type_hints
 
 from msgspec import Struct
 from starlette.requests import Request
@@ -14,105 +12,150 @@ from starlette.responses import Response
 from starlette.routing import Route
 from starlette.types import Receive, Scope, Send
 
-from ...auth import Identity, Role
-from ...catalog.catalog_records import ProjectRecord
-from ...project.project import Project
+from ...auth import ANONYMOUS_IDENTITY, Identity
+from ...errors import Forbidden
+from ...service.catalog_access import CatalogAccess
+from ...service.download_access import DownloadAccess
+from ...service.feed_access import FeedAccess
+from ...service.history_access import HistoryAccess
+from ...service.operator_access import OperatorAccess
+from ...service.permissions import ProjectAction, ServerAction, require_action
+from ...service.project_access import ProjectAccess
+from ...service.sql_access import SqlAccess
 from .backend import Backend, backend
-from .request_body import query, read_json
+from .error_responses import denial
+from .request_body import BinaryBody, JsonBody, query, read_json
 from .responses import json_response
 
-#: What a caller needs: a role for the project in the URL, the role owner for `*`, any valid token (`user`), or nothing
-#: (`anyone`), because the handler checks access itself.
-Access = Role | Literal["user", "anyone"]
+PROJECT = "/v1/projects/{project}"
+Handler = TypeVar("Handler", bound=Callable[..., Awaitable[Any]])
 
 
 class RouteCall:
-    """A request with the server that handles it, and the user who sent it."""
+    """A request, with the access of its caller to the service layer."""
 
     def __init__(self, server: Backend, request: Request, identity: Identity) -> None:
         self.server = server
         self.request = request
         self.identity = identity
-        self.user = identity.user
         #: Of a response with a body; otherwise it is 204.
         self.status = 200
         self.location = ""
 
+    @property
+    def catalog(self) -> CatalogAccess:
+        return CatalogAccess(self.server.services, self.identity)
+
+    @property
+    def operator(self) -> OperatorAccess:
+        return OperatorAccess(self.server.services, self.identity)
+
+    @property
+    def root(self) -> str:
+        """The path at which the server is mounted."""
+        root: str = self.request.scope.get("root_path", "")
+        return root
+
     def created(self, path: str) -> None:
         """Respond with the status 201 and the path of what was created."""
         self.status = 201
-        self.location = self.request.scope.get("root_path", "") + path
+        self.location = self.root + path
 
 
 class ProjectCall(RouteCall):
-    """A request for a project that the user may access."""
+    """A request for the project in its URL."""
 
-    def __init__(
-        self, server: Backend, request: Request, identity: Identity, record: ProjectRecord, needed: Role
-    ) -> None:
-        super().__init__(server, request, identity)
-        self.record = record
-        self._needed = needed
+    def __init__(self, server: Backend, request: Request, project: ProjectAccess) -> None:
+        super().__init__(server, request, project.identity)
+        self.project = project
 
-    def reauthorize(self) -> None:
-        """Check access after the body was received: meanwhile, the project may have been renamed or deleted. Raises
-        NotFound, Forbidden."""
-        self.record = self.server.catalog.projects.get(self.record.id)
-        self.server.authorizer.require_project_role(self.identity, self.record, self._needed)
+    @property
+    def sql(self) -> SqlAccess:
+        return SqlAccess(self.project)
 
-    def project(self) -> AbstractAsyncContextManager[Project]:
-        """The open project."""
-        return self.server.catalog.hold(self.record.id)
+    @property
+    def feed(self) -> FeedAccess:
+        return FeedAccess(self.project)
+
+    @property
+    def history(self) -> HistoryAccess:
+        return HistoryAccess(self.project)
+
+    @property
+    def downloads(self) -> DownloadAccess:
+        return DownloadAccess(self.project)
 
 
 class ApiRoute(Route):
     """A route with everything that /openapi.json says about it.
 
-    With `access`, the handler takes a `RouteCall` or `ProjectCall` and, if it has such parameters, the decoded `query`
-    and `body`. It returns a value that can be encoded as JSON, or None. Without `access`, it takes a Starlette request,
-    returns a response, and the types are given here. `media`: media types of the response other than JSON.
+    `action` is checked before the body is read; the service layer checks again when it does the work. The types come
+    from the signature of the handler:
+
+        call      a `ProjectCall` for a `ProjectAction`, otherwise a `RouteCall`
+        query     a Struct
+        body      a type that JSON is decoded into, with a default if it may be empty; or `JsonBody`, `BinaryBody`
+        result    None, a value that is sent as JSON, or `Annotated[Response, ...]` with the type of its JSON, if it can
+                  be JSON, and its other media types
     """
 
     def __init__(
-        self,
-        method: str,
-        path: str,
-        handler: Callable[..., Any],
-        access: Access | None = None,
-        *,
-        media: tuple[str, ...] = (),
-        response: Any = None,
-        query: type[Struct] | None = None,
-        body: Any = None,
+        self, method: str, path: str, action: ProjectAction | ServerAction, handler: Callable[..., Awaitable[Any]]
     ) -> None:
+        super().__init__(path, handler, methods=[method])
+        self.app = self._serve  # without Starlette's exception handling: `RequestGuard` handles all errors
         self.method = method
+        self.action = action
         self.handler = handler
-        self.access = access
-        self.media = media
-        self.response = response
-        self.query = query
-        self.body = body
-        if access is not None:
-            hints = get_type_hints(handler)
-            self.response = None if hints["return"] is type(None) else hints["return"]
-            self.query = hints.get("query")
-            self.body = body or hints.get("body")
-            self._takes_body = "body" in hints
-        respond = handler if access is None else self._respond
-        super().__init__(path, respond, methods=[method])
-        if isroutine(respond):  # without Starlette's exception handling: `RequestGuard` handles all errors
-            self.app = partial(_serve, respond)
+        hints = get_type_hints(handler, include_extras=True)
+        self.query: type[Struct] | None = hints.get("query")
+        self.body: Any = hints.get("body")
+        self._unread_body: type[JsonBody[Any] | BinaryBody] | None = None
+        self._empty_body = None
+        if self.body is BinaryBody:
+            self._unread_body = BinaryBody
+        elif get_origin(self.body) is JsonBody:
+            self._unread_body = JsonBody
+            (self.body,) = get_args(self.body)
+        elif self.body is not None:
+            parameter = inspect.signature(handler).parameters["body"]
+            self._empty_body = None if parameter.default is parameter.empty else parameter.default
+        result = hints["return"]
+        forms = get_args(result)[1:] if get_origin(result) is Annotated else (result,)
+        self.media = tuple([form for form in forms if isinstance(form, str)])
+        self.response = next((form for form in forms if not isinstance(form, str) and form is not type(None)), None)
 
-    async def _respond(self, request: Request) -> Response:
-        call = await self._authorize(backend(request), request)
+    async def _serve(self, scope: Scope, receive: Receive, send: Send) -> None:
+        request = Request(scope, receive, send)
+        server = backend(request)
+        identity = ANONYMOUS_IDENTITY
+        try:
+            signed = await server.signed_access(request) if self.action is ProjectAction.READ_SNAPSHOT else None
+            if signed is None:
+                identity = await server.identity(request)
+            call: RouteCall
+            if isinstance(self.action, ServerAction):
+                require_action(identity, self.action)
+                call = RouteCall(server, request, identity)
+            else:
+                call = ProjectCall(server, request, signed or await server.project(request, identity, self.action))
+            response = await self._respond(call)
+        except Forbidden as forbidden:
+            raise denial(identity, forbidden) from None
+        await response(scope, receive, send)
+
+    async def _respond(self, call: RouteCall) -> Response:
+        request = call.request
         arguments: dict[str, Any] = {}
         if self.query is not None:
             arguments["query"] = query(request, self.query)
-        if self._takes_body:
-            arguments["body"] = await read_json(request, self.body)
-            if isinstance(call, ProjectCall):
-                call.reauthorize()
+        if self._unread_body is not None:
+            arguments["body"] = self._unread_body(request)
+        elif self.body is not None:
+            arguments["body"] = await read_json(request, self.body, self._empty_body)
         result = await self.handler(call, **arguments)
+        if isinstance(result, Response):
+            return result
         if result is None:
             return Response(status_code=204)
         response = json_response(result, call.status)
@@ -122,20 +165,28 @@ class ApiRoute(Route):
             response.headers["location"] = call.location
         return response
 
-    async def _authorize(self, server: Backend, request: Request) -> RouteCall:
-        """Raises as `Backend.authorize`."""
-        match self.access:
-            case ("reader" | "editor" | "owner") as role if self.path.startswith("/v1/projects/{project}"):
-                record, identity, _ = await server.authorize(request, role)
-                return ProjectCall(server, request, identity, record, role)
-        identity = await server.identity(request)
-        if self.access == "user":
-            server.authorizer.require_user(identity)
-        elif self.access == "owner":
-            server.authorizer.require_role(identity, "owner")
-        return RouteCall(server, request, identity)
 
+class RouteList(list[ApiRoute]):
+    """The routes of a module. `@routes.get(path, action)` adds a handler; see `ApiRoute`."""
 
-async def _serve(respond: Callable[[Request], Awaitable[Response]], scope: Scope, receive: Receive, send: Send) -> None:
-    response = await respond(Request(scope, receive, send))
-    await response(scope, receive, send)
+    def _add(self, method: str, path: str, action: ProjectAction | ServerAction) -> Callable[[Handler], Handler]:
+        def register(handler: Handler) -> Handler:
+            self.append(ApiRoute(method, path, action, handler))
+            return handler
+
+        return register
+
+    def get(self, path: str, action: ProjectAction | ServerAction) -> Callable[[Handler], Handler]:
+        return self._add("GET", path, action)
+
+    def post(self, path: str, action: ProjectAction | ServerAction) -> Callable[[Handler], Handler]:
+        return self._add("POST", path, action)
+
+    def put(self, path: str, action: ProjectAction | ServerAction) -> Callable[[Handler], Handler]:
+        return self._add("PUT", path, action)
+
+    def patch(self, path: str, action: ProjectAction | ServerAction) -> Callable[[Handler], Handler]:
+        return self._add("PATCH", path, action)
+
+    def delete(self, path: str, action: ProjectAction | ServerAction) -> Callable[[Handler], Handler]:
+        return self._add("DELETE", path, action)

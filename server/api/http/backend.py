@@ -1,37 +1,27 @@
-"""The dependencies of all routes, and the access checks that every request passes."""
+"""The dependencies of all routes. Finds the caller and the project of a request, and limits its client."""
 
 from __future__ import annotations
 
 import asyncio
+import re
 from collections import Counter
-from collections.abc import AsyncIterator, Sequence
-from contextlib import ExitStack, asynccontextmanager
-from typing import TYPE_CHECKING, NamedTuple
+from contextlib import ExitStack
+from typing import get_args
 
 from starlette.requests import Request
 
-from ...auth import ANONYMOUS_IDENTITY, Authorizer, Identity, Role, rate_limit_key
+from ...auth import ANONYMOUS_IDENTITY, Identity, rate_limit_key
 from ...budget import Reservation
 from ...config import Settings
-from ...errors import BadRequest, NotFound, ProjectStopped, RateLimited, ShareliteError, Unauthenticated, Unavailable
-from ...metrics import Metrics
-from ...project.interactive_transactions import InteractiveTransactions
-from ...project.project_sql import wait_for_version
-from ...storage.snapshots.signed_urls import Signer
+from ...errors import BadRequest, ProjectStopped, RateLimited, ShareliteError, Unauthenticated, Unavailable
+from ...service.download_access import SignedAccess
+from ...service.permissions import ProjectAction
+from ...service.project_access import ProjectAccess, ReadLevel
+from ...service.services import Services
 from ...sync.rate_limit import RateLimiter
 from ..websocket.sql_connection import SqlSockets
 from ..websocket.websockets import WebSockets
-
-if TYPE_CHECKING:
-    from ...backup.backup_scheduler import BackupScheduler
-    from ...backup.restore_service import RestoreService
-    from ...catalog.catalog import Catalog
-    from ...catalog.catalog_records import ContractRecord, ProjectRecord
-    from ...catalog.text_compaction import TextCompaction
-    from ...project.project import Project
-    from ...replication.cluster_node import ClusterNode
-    from ...transfer.export_service import ExportService
-    from ...transfer.import_service import ImportService
+from .gzip_encoding import ChunkCompressor
 
 #: Scope key for the identity in requests forwarded by another cluster node. Clients cannot set it.
 IDENTITY = "sharelite.identity"
@@ -39,89 +29,36 @@ IDENTITY = "sharelite.identity"
 CLIENT = "sharelite.client"
 CLEANUP = "sharelite.cleanup"
 #: Consistency levels of reads, set by query or header.
-LEVELS = ("any", "session", "linearizable", "strict")
-
-
-class Backup(NamedTuple):
-    """The services of a server that has a backup."""
-
-    scheduler: BackupScheduler
-    restores: RestoreService
+LEVELS: dict[str, ReadLevel] = {level: level for level in get_args(ReadLevel)}
+#: A signature in a query. Signatures contain no characters that need escaping.
+SIGNATURE = re.compile(rb"(?:^|&)s=([^&]+)")
 
 
 class Backend:
-    """One running server. `node` is its part in a cluster; None for a standalone server."""
+    """The interfaces of one running server."""
 
-    def __init__(
-        self,
-        catalog: Catalog,
-        authorizer: Authorizer,
-        sockets: WebSockets,
-        settings: Settings,
-        metrics: Metrics,
-        signer: Signer,
-        node: ClusterNode | None,
-        imports: ImportService,
-        exports: ExportService,
-        texts: TextCompaction,
-        backup: Backup | None,
-    ) -> None:
-        self.catalog = catalog
-        self.authorizer = authorizer
+    def __init__(self, services: Services, sockets: WebSockets, settings: Settings) -> None:
+        self.services = services
+        self.catalog = services.catalog
+        self.node = services.node
         self.sockets = sockets
         self.settings = settings
-        self.metrics = metrics
-        self.node = node
-        self.imports = imports
-        self.exports = exports
-        self.texts = texts
-        self.snapshot_stores = catalog.snapshot_stores
-        self.signer = signer
-        self.backup = backup
-        self.transactions = InteractiveTransactions()
-        self.sql_sockets = SqlSockets(catalog, authorizer, settings, metrics, node)
+        self.sql_sockets = SqlSockets(services, settings)
+        self.compressor = ChunkCompressor()
         self._rates = RateLimiter(settings.limits.requests, settings.limits.requests_burst)
         self._open_requests = Counter[str]()
-        self.stopping = False
-        #: Wakes streaming responses, also when they have to end.
-        self.stream_events: set[asyncio.Event] = set()
-
-    def stop(self) -> None:
-        """End streaming responses."""
-        self.stopping = True
-        self.wake()
-
-    def wake(self) -> None:
-        """Let streaming responses check whether they may continue."""
-        for event in self.stream_events:
-            event.set()
-
-    @asynccontextmanager
-    async def watch(self, project: Project) -> AsyncIterator[asyncio.Event]:
-        """An event that is set after every commit, when the project is closed or deleted, and on shutdown."""
-        changed = asyncio.Event()
-        subscription = project.feed.subscribe(changed.set)
-        holder = _FeedHolder(changed)
-        self.stream_events.add(changed)
-        project.holders.add(holder)
-        try:
-            yield changed
-        finally:
-            project.holders.discard(holder)
-            self.stream_events.discard(changed)
-            subscription.close()
 
     def on_project_stopped(self, project: str, problem: ShareliteError) -> None:
         """Called when an open project stops accepting requests: it is reopened, or gone."""
         if isinstance(problem, ProjectStopped):
-            self.metrics.stopped.inc()
+            self.services.metrics.stopped.inc()
         self.disconnect(project, problem)
 
     def disconnect(self, project: str, problem: ShareliteError) -> None:
         """Disconnect all clients of a project that cannot be served any more."""
         self.sockets.disconnect(project, problem)
         self.sql_sockets.disconnect(project, problem)
-        self.wake()
+        self.services.wake()
 
     async def identity(self, request: Request) -> Identity:
         """The identity behind the bearer token, or the one that another cluster node verified. Other credentials, such
@@ -132,7 +69,7 @@ class Backend:
         scheme, _, token = _header(request, b"authorization").partition(" ")
         if scheme and (scheme.lower() != "bearer" or not token):
             raise Unauthenticated
-        identity = await self.authorizer.identify(token.strip() or None, request)
+        identity = await self.services.authorizer.identify(token.strip() or None, request)
         self.charge(request, identity, 1.0)
         if CLIENT not in request.scope:
             self._count_open_request(request, rate_limit_key(identity, request))
@@ -151,58 +88,29 @@ class Backend:
         if not self._open_requests[client]:
             del self._open_requests[client]
 
-    async def authorize(self, request: Request, needed: Role) -> tuple[ProjectRecord, Identity, Role]:
-        """The project in the URL, if the caller has the required role and this node is as recent as requested.
-        Raises Unauthenticated, Forbidden, NotFound (also for hidden projects), BadRequest, or Unavailable if this node
-        cannot reach or prove the consistency level."""
-        identity = await self.identity(request)
-        project = request.path_params["project"]
-        level = _option(request, "level") or "any"
-        if level not in LEVELS:
+    async def project(self, request: Request, identity: Identity, action: ProjectAction) -> ProjectAccess:
+        """The project in the URL, once this node is as recent as requested. Raises BadRequest, and as
+        `ProjectAccess.find`."""
+        level = LEVELS.get(_option(request, "level") or "any")
+        if level is None:
             raise BadRequest(f"level: must be one of {', '.join(LEVELS)}")
-        index = None
-        if self.node is not None and level in ("linearizable", "strict"):
-            index = await self.node.wait_for_catalog(level == "strict")  # the catalog is current, too
+        project = request.path_params["project"]
         name = project.removeprefix("name:")
-        try:
-            record = await (self.catalog.find(project) if name == project else self.catalog.find_named(name))
-            role = self.authorizer.require_project_role(identity, record, needed)
-        except NotFound:  # the same for hidden projects, whose ids are not revealed
-            raise Unauthenticated if identity.anonymous else NotFound("project", project[:64]) from None
-        if self.node is not None and index is not None:
-            await self.node.wait_for_index(record.id, index)
+        access = await ProjectAccess.find(self.services, identity, name, action, by_name=name != project, level=level)
         min_version = _option(request, "at_least")
         if min_version is not None:
             if not (min_version.isascii() and min_version.isdecimal() and len(min_version) <= 16):
                 raise BadRequest("at_least: must be a version, an integer from 0")
-            async with self.catalog.hold(record.id) as opened:
-                await wait_for_version(opened, int(min_version))
-        return record, identity, role
+            await access.wait_for_version(int(min_version))
+        return access
 
-    def reauthorize(self, identity: Identity, project: str, needed: Role) -> Role:
-        """Like `authorize`, once the body has arrived: the user may have lost access meanwhile (SPEC P360)."""
-        return self.authorizer.require_project_role(identity, self.catalog.projects.get(project), needed)
-
-    def contracts(self, identity: Identity) -> Sequence[ContractRecord]:
-        """The newest version of each contract that the caller can see: all for owners of `*`, otherwise those of
-        readable projects."""
-        newest = self.catalog.contracts.newest()
-        if identity.role_everywhere() == "owner":
-            return newest
-        visible = {
-            each.contract for each in self.catalog.projects.ready() if self.authorizer.role(identity, each) is not None
-        }
-        return [record for record in newest if record.name in visible]
-
-    def contract(self, identity: Identity, name: str, version: int | None = None) -> ContractRecord:
-        """One of `contracts`. Earlier versions may describe data that no readable project has, so only owners of `*`
-        can see them. Raises NotFound, also for hidden contracts."""
-        if identity.role_everywhere() == "owner":
-            return self.catalog.contracts.get(name, version)
-        for record in self.contracts(identity):
-            if record.name == name and version in (None, record.version):
-                return record
-        raise NotFound("contract", name if version is None else f"{name} version {version}")
+    async def signed_access(self, request: Request) -> SignedAccess | None:
+        """The access that the URL of a snapshot gives; None if it has no signature. Raises as `SignedAccess.verify`."""
+        signature = SIGNATURE.search(request.scope["query_string"])
+        if signature is None:
+            return None
+        path = request.path_params
+        return await SignedAccess.verify(self.services, path["project"], path["file"], signature[1].decode("latin-1"))
 
     def reserve_memory(self, request: Request) -> Reservation:
         """An empty reservation that is released when the response has been sent."""
@@ -214,16 +122,6 @@ class Backend:
         """Count a request of a client; an expensive one counts several times. Raises RateLimited."""
         if not self._rates.spend(rate_limit_key(identity, request), asyncio.get_running_loop().time(), requests):
             raise RateLimited("requests", 1.0)
-
-
-class _FeedHolder:
-    """Wakes a follower when its project is closed, so that it releases the project."""
-
-    def __init__(self, changed: asyncio.Event) -> None:
-        self._changed = changed
-
-    async def abort(self, why: str) -> None:
-        self._changed.set()
 
 
 def _option(request: Request, name: str) -> str | None:

@@ -2,21 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from msgspec import UNSET, Struct, UnsetType, convert
 
-from ...errors import BadRequest, ShareliteError
-from .api_route import RouteCall
-from .backend import Backend
+from ...errors import BadRequest
+from ...service.permissions import ServerAction
+from .api_route import RouteCall, RouteList
 
-if TYPE_CHECKING:
-    from ...replication.cluster_node import ClusterNode
-
-
-class NotClustered(ShareliteError):
-    code = "not_found"
-    message = "this server does not belong to a cluster"
+routes = RouteList()
 
 
 class ClusterMember(Struct):
@@ -47,28 +41,22 @@ class ClusterChange(Struct, forbid_unknown_fields=True):
     transfer: str | None | UnsetType = UNSET
 
 
+@routes.get("/v1/cluster", ServerAction.VIEW_CLUSTER)
 async def get_cluster(call: RouteCall) -> ClusterStatus:
     """Get the state of the cluster."""
-    return convert(await _node(call.server).status(), ClusterStatus)
+    return convert(await call.operator.cluster_status(), ClusterStatus)
 
 
+@routes.post("/v1/cluster", ServerAction.MANAGE_CLUSTER)
 async def change_cluster(call: RouteCall, body: ClusterChange) -> ClusterStatus:
     """Remove a node, or transfer leadership.
 
     You can send this to any node.
     """
-    node = _node(call.server)
     if (body.remove is UNSET) == (body.transfer is UNSET):
         raise BadRequest("give exactly one of `remove` and `transfer`")
     if body.remove is not UNSET:
-        await node.remove(body.remove)
+        await call.operator.remove_node(body.remove)
     elif body.transfer is not UNSET:
-        await node.transfer(body.transfer)
+        await call.operator.transfer_leadership(body.transfer)
     return await get_cluster(call)
-
-
-def _node(server: Backend) -> ClusterNode:
-    """Raises NotClustered."""
-    if server.node is None:
-        raise NotClustered
-    return server.node

@@ -1,33 +1,76 @@
-"""The changefeed over HTTP: pages of commits, NDJSON, or server-sent events."""
+"""Mutations and the changefeed over HTTP: pages of commits, NDJSON, or server-sent events."""
 
 from __future__ import annotations
 
-import asyncio
 import re
-import time
 from collections.abc import AsyncGenerator
-from contextlib import AsyncExitStack
-from typing import TYPE_CHECKING, Annotated
+from contextlib import AsyncExitStack, aclosing
+from functools import partial
+from typing import Annotated, Any, Literal
 
-from msgspec import Meta, Struct
-from starlette.requests import Request
+from msgspec import UNSET, Meta, Struct, UnsetType
 from starlette.responses import Response
 
-from ...auth import LEEWAY_SECONDS
-from ...budget import Reservation
 from ...errors import BadRequest, CursorGone, Restoring, ShareliteError
-from ...model import EncodedCommit
-from .backend import Backend, backend
-from .request_body import NonNegative, query
-from .responses import Stream
+from ...model import SkippedRows
+from ...service.feed_access import CommitReader
+from ...service.permissions import ProjectAction
+from ...sync.row_history import CommitSummary
+from ...sync.wire_format import decode_push
+from . import error_responses
+from .api_route import PROJECT, ProjectCall, RouteList
+from .request_body import JsonBody, MutationId, NonNegative, Tag
+from .responses import NDJSON, Stream, encoded_response, json_response
 
-if TYPE_CHECKING:
-    from ...auth import Identity
-    from ...project.project import Project
-
+EVENTS = "text/event-stream"
 KEEP_ALIVE_SECONDS = 15.0
 #: The Last-Event-ID with which an EventSource resumes: version, epoch, log digest.
 EVENT_ID = re.compile(r"([0-9]{1,16})(?:@([0-9a-f]+))?(?:@([0-9a-f]{16}))?", re.ASCII)
+routes = RouteList()
+
+
+class Push(Struct):
+    """A mutation: row operations in `changes`, or a call of a server function with `args`.
+
+    `acked`: you have received all answers up to this counter. `missing`: whether an update of a missing row rejects the
+    mutation. `triggers`: whether stored triggers run; only owners can disable them. `contract`: the hash of the
+    contract that you wrote it for, optionally with `@` and the `version` of the last of its `changes` (0 without any).
+    """
+
+    id: MutationId | None = None
+    acked: NonNegative = 0
+    contract: str | None = None
+    changes: list[list[Any]] | UnsetType = UNSET
+    expect: list[list[Any]] | UnsetType = UNSET
+    missing: Literal["reject", "skip"] = "reject"
+    triggers: bool = True
+    tag: Tag | None = None
+    call: str | None = None
+    args: dict[str, Any] | UnsetType = UNSET
+
+
+class PushResult(Struct, omit_defaults=True):
+    """`version`: of the commit. If the mutation was a no-op, `changed` is false. `skipped`: table and key of the
+    missing rows that it asked to skip."""
+
+    version: int
+    changed: bool = True
+    skipped: SkippedRows = ()
+
+
+class LoggedCommit(CommitSummary, frozen=True, kw_only=True):
+    """A commit. `changes`: `[op, table, key, new values, old values]` for each row."""
+
+    id: tuple[str, int] | None = None
+    changes: list[list[Any]]
+
+
+class CommitPage(Struct):
+    """`digest`: of the log at the last of these commits, or at `version` if there are none."""
+
+    commits: list[LoggedCommit]
+    version: int
+    digest: str
 
 
 class CommitQuery(Struct):
@@ -39,20 +82,31 @@ class CommitQuery(Struct):
     limit: Annotated[int, Meta(ge=1, le=1000)] = 100
 
 
-async def list_commits(request: Request) -> Response:
+@routes.post(PROJECT + "/mutations", ProjectAction.MUTATE)
+async def push_mutation(call: ProjectCall, body: JsonBody[Push]) -> Annotated[Response, PushResult]:
+    """Send a mutation.
+
+    With an id it can safely be repeated. This also works for mutations that are too large for a websocket message.
+    """
+    outcome = await call.project.mutate(await body.decode(partial(decode_push, user=call.identity.user)))
+    if (rejection := outcome.rejection) is not None:
+        return error_responses.plain(rejection.code, rejection.message, rejection.errors, version=outcome.version)
+    return json_response(PushResult(outcome.version, outcome.kind == "committed", outcome.skipped))
+
+
+@routes.get(PROJECT + "/commits", ProjectAction.FOLLOW)
+async def list_commits(call: ProjectCall, query: CommitQuery) -> Annotated[Response, CommitPage, EVENTS, NDJSON]:
     """List or follow the commits after a version.
 
     The header Accept selects a JSON page, all commits as NDJSON, or a live stream of server-sent events. The response
     header Sharelite-Epoch identifies the log that the versions belong to.
     """
-    server = backend(request)
-    record, identity, _ = await server.authorize(request, "reader")
-    parameters = query(request, CommitQuery)
-    after = parameters.after
-    epoch = parameters.epoch
-    digest = parameters.digest
+    request = call.request
+    after = query.after
+    epoch = query.epoch
+    digest = query.digest
     accept = request.headers.get("accept", "")
-    live = "text/event-stream" in accept
+    live = EVENTS in accept
     if live and (last := request.headers.get("last-event-id")):
         event = EVENT_ID.fullmatch(last)
         if event is None:
@@ -61,67 +115,34 @@ async def list_commits(request: Request) -> Response:
         epoch = event[2] or epoch
         digest = event[3] or digest
     async with AsyncExitStack() as stack:
-        project = await stack.enter_async_context(server.catalog.hold(record.id))
-        if epoch not in (None, project.epoch):
-            raise CursorGone(f"the project was restored, and version {after} belongs to its earlier log")
-        await project.catch_up_to(after)  # the client may have this version from another node
-        await project.check_cursor(after, digest)
-        memory = server.reserve_memory(request)
+        reader = await call.feed.open(after, epoch, digest, call.server.reserve_memory(request), stack)
         response: Response
         if live:
-            response = Stream(_events(server, project, after, identity, memory), "text/event-stream", stack)
-        elif "application/x-ndjson" in accept:
-            response = Stream(commit_lines(project, after, project.version, memory), "application/x-ndjson", stack)
+            response = Stream(_events(reader, call.server.settings.limits.commits), EVENTS, stack)
+        elif NDJSON in accept:
+            response = Stream(reader.lines(reader.version), NDJSON, stack)
         else:
-            page = await _reserved_page(project, after, parameters.limit, memory)
-            digest = page[-1].digest if page else project.feed.digest
+            page = await reader.page(query.limit)
+            digest = page[-1].digest if page else reader.digest
             commits = b",".join(commit.json for commit in page)
-            body = b'{"commits":[%b],"version":%d,"digest":"%b"}' % (commits, project.version, digest.encode())
-            response = Response(body, headers={"cache-control": "no-store"}, media_type="application/json")
-        response.headers["sharelite-epoch"] = project.epoch
+            response = encoded_response(
+                b'{"commits":[%b],"version":%d,"digest":"%b"}' % (commits, reader.version, digest.encode())
+            )
+        response.headers["sharelite-epoch"] = reader.epoch
         return response
 
 
-async def _reserved_page(project: Project, after: int, limit: int, memory: Reservation) -> list[EncodedCommit]:
-    """Read commits, and reserve memory for them and their copy in the response instead of the previous ones. Raises
-    Unavailable."""
-    memory.release()
-    page = await project.commits(after, limit)
-    memory.add(2 * sum([len(commit.json) for commit in page]))
-    return page
-
-
-async def commit_lines(project: Project, after: int, until: int, memory: Reservation) -> AsyncGenerator[bytes]:
-    """One commit per line, up to the version at the start of the request."""
-    while after < until:
-        page = await _reserved_page(project, after, min(1000, until - after), memory)
-        yield b"".join(commit.json + b"\n" for commit in page)
-        after = page[-1].version
-
-
-async def _events(
-    server: Backend, project: Project, cursor: int, identity: Identity, memory: Reservation
-) -> AsyncGenerator[bytes]:
+async def _events(reader: CommitReader, limit: int) -> AsyncGenerator[bytes]:
     """Every commit as an event whose id is the cursor, and comments that keep the connection open in proxies."""
-    epoch = project.epoch.encode()
-    expires = None if identity.expires is None else identity.expires + LEEWAY_SECONDS
+    epoch = reader.epoch.encode()
     try:
-        async with server.watch(project) as changed:
-            while not server.stopping and (expires is None or time.time() < expires):
-                server.authorizer.require_project_role(identity, server.catalog.require_available(project), "reader")
-                changed.clear()
-                page = await _reserved_page(project, cursor, server.settings.limits.commits, memory)
-                if page:
-                    yield b"".join(
-                        b"id: %d@%b@%b\ndata: %b\n\n" % (commit.version, epoch, commit.digest.encode(), commit.json)
-                        for commit in page
-                    )
-                    cursor = page[-1].version
-                    continue
-                try:
-                    await asyncio.wait_for(changed.wait(), KEEP_ALIVE_SECONDS)
-                except TimeoutError:
-                    yield b": keep-alive\n\n"
+        async with aclosing(reader.follow(limit, KEEP_ALIVE_SECONDS)) as pages:
+            async for page in pages:
+                events = (
+                    b"id: %d@%b@%b\ndata: %b\n\n" % (commit.version, epoch, commit.digest.encode(), commit.json)
+                    for commit in page
+                )
+                yield b"".join(events) or b": keep-alive\n\n"
     except ShareliteError as problem:
         code = CursorGone.code if isinstance(problem, Restoring) else problem.code
         yield f"event: goodbye\ndata: {code}\n\n".encode()

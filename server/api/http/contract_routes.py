@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 from typing import Any
 
 from msgspec import Struct
@@ -10,10 +9,11 @@ from msgspec.structs import asdict
 
 from ...catalog.catalog_records import ContractRecord
 from ...model import ValidationError
-from .api_route import RouteCall
+from ...service.permissions import ServerAction
+from .api_route import RouteCall, RouteList
 from .request_body import VersionQuery
 
-logger = logging.getLogger(__name__)
+routes = RouteList()
 
 
 class ContractInfo(Struct):
@@ -64,27 +64,26 @@ class PushedContract(ContractInfo):
     projects: list[PushedProject]
 
 
+@routes.get("/v1/contracts", ServerAction.READ_CONTRACTS)
 async def list_contracts(call: RouteCall) -> ContractList:
     """List the newest version of each contract that you can read."""
-    return ContractList([ContractInfo.of(record) for record in call.server.contracts(call.identity)])
+    return ContractList([ContractInfo.of(record) for record in call.catalog.contracts()])
 
 
+@routes.get("/v1/contracts/{name}", ServerAction.READ_CONTRACTS)
 async def get_contract(call: RouteCall, query: VersionQuery) -> ContractRecord:
     """Get a contract with its document."""
-    return call.server.contract(call.identity, call.request.path_params["name"], query.version)
+    return call.catalog.contract(call.request.path_params["name"], query.version)
 
 
+@routes.put("/v1/contracts/{name}", ServerAction.MANAGE_CONTRACTS)
 async def put_contract(call: RouteCall, body: dict[str, Any], query: ContractPush) -> PushedContract:
     """Store a document as the next version of a contract, and upgrade the projects that use it.
 
     The status is 200 if it is the current version already, otherwise 201.
     """
-    contracts = call.server.catalog.contracts
     name = call.request.path_params["name"]
-    before = {record.hash for record in contracts.newest() if record.name == name}
-    record, upgrades = await contracts.push(name, body, call.user, dry_run=query.dry_run, lose_data=query.lose_data)
-    if not query.dry_run:
-        logger.info("contract stored", extra={"contract": name, "version": record.version, "user": call.user})
-    call.status = 200 if query.dry_run or record.hash in before else 201
-    projects = [PushedProject(each.record.id, each.record.name, **asdict(each.report)) for each in upgrades]
-    return PushedContract(**asdict(ContractInfo.of(record)), projects=projects)
+    stored = await call.catalog.push_contract(name, body, dry_run=query.dry_run, lose_data=query.lose_data)
+    call.status = 201 if stored.is_new else 200
+    projects = [PushedProject(each.record.id, each.record.name, **asdict(each.report)) for each in stored.upgrades]
+    return PushedContract(**asdict(ContractInfo.of(stored.record)), projects=projects)

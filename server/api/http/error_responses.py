@@ -11,9 +11,11 @@ from starlette.responses import Response
 from starlette.routing import Route
 from starlette.types import Scope
 
-from ...errors import ShareliteError
+from ...auth import Identity
+from ...errors import Forbidden, ShareliteError, Unauthenticated
 from ...model import ValidationError
 from ...project.project_sql import StatementRejected
+from ...service.project_access import MutationForbidden
 
 STATUS = {
     "bad_request": 400,
@@ -82,13 +84,18 @@ class ErrorDetails(Struct):
     errors: tuple[ValidationError, ...]
 
 
+def denial(identity: Identity, forbidden: Forbidden) -> ShareliteError:
+    """Callers without a token are asked for one (RFC 9110 section 15.5.2)."""
+    return Unauthenticated() if identity.anonymous else forbidden
+
+
 def body(code: str, message: str, errors: tuple[ValidationError, ...] = (), **extra: Any) -> bytes:
     """The JSON body of all error responses."""
     return msgspec.json.encode({"error": ErrorDetails(code, message, errors), **extra})
 
 
 def response(problem: ShareliteError, **extra: Any) -> Response:
-    if isinstance(problem, StatementRejected):
+    if isinstance(problem, StatementRejected | MutationForbidden):
         extra["version"] = problem.version
     return plain(problem.code, str(problem), problem.errors, getattr(problem, "retry_after", None), **extra)
 

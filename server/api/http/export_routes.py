@@ -5,18 +5,18 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from contextlib import AsyncExitStack
-from typing import Literal
+from typing import Annotated
 from urllib.parse import quote
 
 from msgspec import Struct
-from starlette.requests import Request
 from starlette.responses import Response
 
 from ...auth import rate_limit_key
 from ...errors import BadRequest
-from .backend import backend
-from .commit_routes import commit_lines
-from .request_body import Version, query
+from ...service.download_access import ExportFormat
+from ...service.permissions import ProjectAction
+from .api_route import PROJECT, ProjectCall, RouteList
+from .request_body import Version
 from .responses import STREAMING_HEADERS, Stream, prefetch_first
 
 #: Limits for the header that lists what is not exported: number of triggers, and characters of each name and reason.
@@ -31,55 +31,42 @@ FORMATS = {
     "zip": (".csv.zip", "application/zip"),
     "ndjson": (".ndjson", "application/x-ndjson"),
 }
+MEDIA_TYPES = tuple([media_type for _, media_type in FORMATS.values()])
+routes = RouteList()
 
 
 class ExportQuery(Struct):
     """Without `version`: the current one. `excel`: add a byte order mark to CSV files, and an apostrophe before texts
     that a spreadsheet would run as formulas."""
 
-    format: Literal["db", "sql", "json", "csv", "zip", "ndjson"] = "db"
+    format: ExportFormat = "db"
     version: Version | None = None
     excel: bool = False
 
 
-async def export(request: Request) -> Response:
+@routes.get(PROJECT + "/export", ProjectAction.DOWNLOAD)
+async def export(call: ProjectCall, query: ExportQuery) -> Annotated[Response, *MEDIA_TYPES]:
     """Export a project as a SQLite database, SQL text, a JSON tree, CSV, or its log with one commit per line.
 
     CSV of several tables is a ZIP archive. The response header Sharelite-Version has the exported version, and
     Sharelite-Skipped the triggers that are not exported, as JSON with the reason.
     """
-    server = backend(request)
-    record, identity, _ = await server.authorize(request, "reader")
-    options = query(request, ExportQuery)
-    form = options.format
-    at = options.version
-    if options.excel and form not in ("csv", "zip"):
+    if query.excel and query.format not in ("csv", "zip"):
         raise BadRequest("query: excel: requires the format csv or zip")
+    client = rate_limit_key(call.identity, call.request)
+    memory = call.server.reserve_memory(call.request)
     async with AsyncExitStack() as stack:
-        project = await stack.enter_async_context(server.catalog.hold(record.id))
-        if form == "csv" and len(project.contract.tables) != 1:
-            form = "zip"
-        extension, media_type = FORMATS[form]
-        if at is None:
-            await server.texts.flush(project)
-        else:
-            await project.history.resolve_version(at)
-        skipped_header: dict[str, str] = {}
-        if form == "ndjson":
-            version = at or project.version
-            content = commit_lines(project, 0, version, server.reserve_memory(request))
-        else:
-            result = await server.exports.export(project, rate_limit_key(identity, request), form, at, options.excel)
-            version = result.version
-            content = await prefetch_first(result.content)
-            skipped_header = _skipped_header(result.skipped)
-        name = f"{quote(record.name, safe='')}-{version}{extension}"
+        file = await call.downloads.export(query.format, query.version, query.excel, client, memory, stack)
+        extension, media_type = FORMATS[file.format]
+        name = f"{quote(call.project.record.name, safe='')}-{file.version}{extension}"
         headers = {
-            "sharelite-version": str(version),
-            "sharelite-epoch": project.epoch,
+            **STREAMING_HEADERS,
+            "sharelite-version": str(file.version),
+            "sharelite-epoch": file.epoch,
             "content-disposition": f"attachment; filename*=UTF-8''{name}",
+            **_skipped_header(file.skipped),
         }
-        return Stream(content, media_type, stack, {**STREAMING_HEADERS, **headers, **skipped_header})
+        return Stream(await prefetch_first(file.content), media_type, stack, headers)
 
 
 def _skipped_header(skipped: Mapping[str, str]) -> dict[str, str]:

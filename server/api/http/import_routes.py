@@ -3,17 +3,18 @@ CSV files fill a table of an existing project."""
 
 from __future__ import annotations
 
-import logging
 from typing import Annotated
 
 from msgspec import UNSET, Meta, Struct, UnsetType
 
+from ...service.permissions import ProjectAction, ServerAction
 from ...transfer.csv_import import MAX_FILE_BYTES, CsvImported, CsvOptions
 from ...transfer.import_service import Import, ImportReport, State
-from .api_route import ProjectCall, RouteCall
-from .request_body import NonNegative, read_bytes
+from .api_route import PROJECT, ProjectCall, RouteCall, RouteList
+from .request_body import BinaryBody, NonNegative
 
-logger = logging.getLogger(__name__)
+IMPORT = "/v1/imports/{import_id}"
+routes = RouteList()
 
 
 class NewImport(Struct, forbid_unknown_fields=True):
@@ -64,67 +65,65 @@ class ImportList(Struct):
     imports: list[ImportStatus]
 
 
+@routes.post("/v1/imports", ServerAction.IMPORT)
 async def begin_import(call: RouteCall, body: NewImport) -> ImportStatus:
     """Start to import a SQLite file as a new project.
 
     Then upload the file in pieces.
     """
-    call.server.authorizer.require_role(call.identity, "owner", body.name)
-    begun = await call.server.imports.begin(body.name, body.size, call.user, body.public)
-    logger.info("import started", extra={"import": begun.id, "user": call.user})
+    begun = await call.catalog.begin_import(body.name, body.size, body.public)
     call.created(f"/v1/imports/{begun.id}")
     return _status(call, begun)
 
 
+@routes.get("/v1/imports", ServerAction.IMPORT)
 async def list_imports(call: RouteCall) -> ImportList:
     """List your imports, so that you can resume interrupted ones."""
-    return ImportList([_status(call, each) for each in call.server.imports.list(call.user)])
+    return ImportList([_status(call, each) for each in call.catalog.imports()])
 
 
+@routes.get(IMPORT, ServerAction.IMPORT)
 async def get_import(call: RouteCall) -> ImportStatus:
     """Get the progress of an import."""
-    return _status(call, call.server.imports.find(call.request.path_params["import_id"], call.user))
+    return _status(call, call.catalog.find_import(call.request.path_params["import_id"]))
 
 
-async def upload_piece(call: RouteCall, query: PieceQuery) -> ImportStatus:
+@routes.put(IMPORT, ServerAction.IMPORT)
+async def upload_piece(call: RouteCall, query: PieceQuery, body: BinaryBody) -> ImportStatus:
     """Upload the next piece of the file.
 
     A piece at the wrong offset is a conflict; get the import to find the offset at which to continue.
     """
-    name = call.request.path_params["import_id"]
-    imports = call.server.imports
-    limits = call.server.settings.limits
-    imports.find(name, call.user)
-    piece = await read_bytes(call.request, limits.piece, limits.body_seconds)
-    return _status(call, await imports.append(name, call.user, query.offset, piece))
+    found = call.catalog.find_import(call.request.path_params["import_id"])
+    piece = await body.read(call.server.settings.limits.piece)
+    return _status(call, await call.catalog.append_to_import(found.id, query.offset, piece))
 
 
+@routes.post(IMPORT + "/finish", ServerAction.IMPORT)
 async def finish_import(call: RouteCall, body: FinishImport) -> ImportStatus:
     """Finish the upload and create the project.
 
     The status is 202: get the import to follow the progress.
     """
-    name = call.request.path_params["import_id"]
-    imports = call.server.imports
-    call.server.authorizer.require_role(call.identity, "owner", imports.find(name, call.user).name)
+    hash = None if body.hash is UNSET else body.hash
     call.status = 202
-    return _status(call, await imports.finish(name, call.user, None if body.hash is UNSET else body.hash))
+    return _status(call, await call.catalog.finish_import(call.request.path_params["import_id"], hash))
 
 
+@routes.delete(IMPORT, ServerAction.IMPORT)
 async def cancel_import(call: RouteCall) -> None:
     """Cancel an import."""
-    await call.server.imports.cancel(call.request.path_params["import_id"], call.user)
+    await call.catalog.cancel_import(call.request.path_params["import_id"])
 
 
-async def import_csv(call: ProjectCall, query: CsvOptions) -> CsvImported:
+@routes.post(PROJECT + "/csv", ProjectAction.WRITE)
+async def import_csv(call: ProjectCall, query: CsvOptions, body: BinaryBody) -> CsvImported:
     """Add the rows of a CSV file of up to 8 MiB to a table, in one commit.
 
     The first line names the columns. Commas, semicolons and tabs can separate the cells. Rows without an id get a new
     one. If any row is invalid, none is written, and the error names the lines.
     """
-    content = await read_bytes(call.request, MAX_FILE_BYTES, call.server.settings.limits.body_seconds)
-    call.reauthorize()
-    return await call.server.imports.import_csv(call.record.id, content, query, call.user)
+    return await call.project.import_csv(await body.read(MAX_FILE_BYTES), query)
 
 
 def _status(call: RouteCall, found: Import) -> ImportStatus:

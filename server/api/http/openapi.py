@@ -18,6 +18,7 @@ from starlette.routing import BaseRoute
 from ... import __version__
 from .api_route import ApiRoute
 from .error_responses import STATUS, ErrorDetails
+from .request_body import BinaryBody
 
 JSON = dict[str, Any]
 REF = "#/components/schemas/{name}"
@@ -85,7 +86,7 @@ def _operation(route: ApiRoute, schemas: JSON) -> JSON:
         ]
         more = f"{more}\n\n{inspect.cleandoc(route.query.__doc__ or '')}".strip()
     operation: JSON = {"summary": " ".join(summary.split()).rstrip("."), "description": more, "parameters": parameters}
-    if route.body is bytes:
+    if route.body is BinaryBody:
         operation["requestBody"] = {"required": True, "content": {"application/octet-stream": {"schema": {}}}}
     elif route.body is not None:
         operation["requestBody"] = {"required": True, "content": _content(route.body, schemas)}

@@ -1,37 +1,29 @@
-"""Projects: list, create, read, rename, delete, and send mutations."""
+"""Projects: list, create, read, rename and delete."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
-import secrets
 from typing import Any
 
 from msgspec import UNSET, Struct, UnsetType, field
 from msgspec.structs import replace
-from starlette.requests import Request
-from starlette.responses import Response
 
-from ...auth import Identity, Role
-from ...catalog.catalog_records import ProjectRecord
-from ...errors import AlreadyExists, BadRequest, Forbidden, ShareliteError, Unauthenticated
+from ...auth import Role
 from ...model import ContractChange
 from ...schema.contract_inference import empty_contract
-from ...sync.edit_rights import authorize_mutation
-from ...sync.wire_format import decode_push
-from ...transfer.new_keys import autoincrement_numbers
-from . import error_responses, request_body
-from .api_route import ProjectCall, RouteCall
-from .backend import Backend, backend
-from .request_body import Version, VersionQuery
-from .responses import json_response
-from .wire_types import MutationId, PushResult
+from ...service.catalog_access import ForkOrigin
+from ...service.permissions import ProjectAction, ServerAction, can_create_projects
+from ...service.project_access import ProjectAccess
+from .api_route import PROJECT, ProjectCall, RouteCall, RouteList
+from .request_body import MutationId, Version, VersionQuery
 
 logger = logging.getLogger(__name__)
 #: Projects whose details are read concurrently for a list.
 CONCURRENCY = 16
 #: A list of this many projects counts as one more request for the rate limit.
 PROJECTS_PER_REQUEST = 20
+routes = RouteList()
 
 
 class ProjectInfo(Struct):
@@ -132,127 +124,72 @@ class CurrentUser(Struct):
     can_create: bool
 
 
+@routes.get("/v1/me", ServerAction.USE_CATALOG)
 async def get_current_user(call: RouteCall) -> CurrentUser:
     """Get the user that you are authenticated as."""
     identity = call.identity
-    can_create = any(role == "owner" for _, role in identity.grants)
+    can_create = can_create_projects(identity)
     return CurrentUser(None if identity.anonymous else identity.user, identity.role_everywhere(), can_create)
 
 
+@routes.get("/v1/projects", ServerAction.USE_CATALOG)
 async def list_projects(call: RouteCall, query: ProjectQuery) -> ProjectList:
     """List the projects that you can read."""
-    server = call.server
-    identity = call.identity
-    found = server.catalog.projects.ready() if query.name is None else [server.catalog.projects.by_name(query.name)]
-    visible = [
-        record for record in found if record is not None and server.authorizer.role(identity, record) is not None
-    ]
-    if not visible and identity.anonymous:
-        raise Unauthenticated
-    server.charge(call.request, identity, len(visible) / PROJECTS_PER_REQUEST)
+    visible = call.catalog.projects(query.name)
+    call.server.charge(call.request, call.identity, len(visible) / PROJECTS_PER_REQUEST)
     projects: list[ProjectInfo] = []
     for start in range(0, len(visible), CONCURRENCY):
         page = visible[start : start + CONCURRENCY]
-        projects += await asyncio.gather(*[_info(server, record, identity) for record in page])
+        projects += await asyncio.gather(*[_info(call, project) for project in page])
     return ProjectList(projects)
 
 
+@routes.post("/v1/projects", ServerAction.USE_CATALOG)
 async def create_project(call: RouteCall, body: NewProject) -> ProjectInfo:
     """Create a project, or fork one."""
-    server = call.server
-    server.authorizer.require_role(call.identity, "owner", body.name)
+    origin = None if body.origin is None else ForkOrigin(body.origin.project, body.origin.version)
     request = None if body.id is None else f"{body.id[0]}:{body.id[1]}"
-    record = await _find_earlier_attempt(call, request)
-    if record is None:
-        try:
-            record = await _create(call, body, request)
-        except AlreadyExists:
-            record = await _find_earlier_attempt(call, request)  # by another attempt that ran at the same time
-            if record is None:
-                raise
-    logger.info("project created", extra={"project": record.id, "user": call.user})
-    call.created(f"/v1/projects/{record.id}")
-    return await _info(server, record, call.identity)
+    project = await call.catalog.create(body.name, body.contract, origin, body.public, request)
+    call.created(f"/v1/projects/{project.id}")
+    return await _info(call, project)
 
 
-async def _find_earlier_attempt(call: RouteCall, request: str | None) -> ProjectRecord | None:
-    """The project that an earlier attempt of this request has created, or None. Raises NotFound if the user has lost
-    access to it since."""
-    record = None if request is None else await call.server.catalog.find_by_request(call.user, request)
-    if record is not None:
-        call.server.authorizer.require_project_role(call.identity, record, "reader")
-    return record
-
-
-async def _create(call: RouteCall, new: NewProject, request: str | None) -> ProjectRecord:
-    """Create an empty project, or copy one. Copying requires read access to the origin; hidden projects are reported as
-    not found."""
-    server = call.server
-    origin = new.origin
-    if origin is None:
-        if isinstance(new.contract, str):
-            server.contract(call.identity, new.contract)
-        return await server.catalog.create(new.name, new.contract, call.user, new.public, request=request)
-    if new.contract != empty_contract():
-        raise BadRequest("contract: a copy has the contract of its origin; omit this member")
-    record = await server.catalog.find(origin.project)
-    server.authorizer.require_project_role(call.identity, record, "reader")
-    version = origin.version
-    async with server.catalog.hold(record.id) as project:
-        if version is None:
-            await server.texts.flush(project)
-        else:
-            version = await project.history.resolve_version(version)
-    return await server.catalog.fork(record.id, version, new.name, call.user, new.public, request)
-
-
+@routes.get(PROJECT, ProjectAction.VIEW)
 async def get_project(call: ProjectCall) -> ProjectInfo:
     """Get a project."""
-    return await _info(call.server, call.record, call.identity)
+    return await _info(call, call.project)
 
 
+@routes.patch(PROJECT, ProjectAction.UPDATE)
 async def update_project(call: ProjectCall, body: ProjectUpdate) -> ProjectInfo:
     """Rename a project, or change whether everyone can read it.
 
     You need the role owner for the old and the new name.
     """
-    server = call.server
-    record = call.record
-    if body.name is not UNSET:
-        server.authorizer.require_role(call.identity, "owner", body.name, record.id)
-        record = await server.catalog.rename(record.id, body.name, call.user)
-        server.sockets.update_rights(record)  # now, because `set_public` can fail
-    if body.public is not UNSET:
-        record = await server.catalog.set_public(record.id, body.public, call.user)
-        server.sockets.update_rights(record)
-    logger.info("project updated", extra={"project": record.id, "user": call.user})
-    return await _info(server, record, call.identity)
+    await call.project.update(None if body.name is UNSET else body.name, None if body.public is UNSET else body.public)
+    return await _info(call, call.project)
 
 
+@routes.delete(PROJECT, ProjectAction.DELETE)
 async def delete_project(call: ProjectCall) -> None:
     """Delete a project and its history."""
-    await call.server.catalog.delete(call.record.id, call.user)
-    logger.info("project deleted", extra={"project": call.record.id, "user": call.user})
+    await call.project.delete()
 
 
+@routes.get(PROJECT + "/contract", ProjectAction.VIEW)
 async def get_contract(call: ProjectCall, query: VersionQuery) -> ProjectContract:
     """Get the contract of a project, or of an earlier version.
 
     It may be older than the newest version of the contract with this name.
     """
-    async with call.project() as project:
-        contract = await project.history.contract(query.version)
-        changes = await project.history.contract_changes()
-    earlier = [change for change in changes if query.version is None or change.version <= query.version]
-    return ProjectContract(call.record.contract, contract.hash, contract.document, earlier)
+    contract, changes = await call.project.contract(query.version)
+    return ProjectContract(call.project.record.contract, contract.hash, contract.document, changes)
 
 
+@routes.get(PROJECT + "/tables", ProjectAction.VIEW)
 async def list_tables(call: ProjectCall, query: VersionQuery) -> TableList:
     """List the tables of a project with their keys and references."""
-    async with call.project() as project:
-        contract = await project.history.contract(query.version)
-        counts = any(table.autoincrement for table in contract.tables.values())
-        numbers = await project.read(autoincrement_numbers) if counts else {}
+    contract, numbers = await call.project.tables(query.version)
     tables = []
     for table in contract.tables.values():
         references = [TableReference(link.columns, link.table, link.target) for link in table.foreign_keys]
@@ -260,55 +197,11 @@ async def list_tables(call: ProjectCall, query: VersionQuery) -> TableList:
     return TableList(contract.hash, tables, numbers)
 
 
-async def push_mutation(request: Request) -> Response:
-    """Send a mutation.
-
-    With an id it can safely be repeated. This also works for mutations that are too large for a websocket message.
-    """
-    server = backend(request)
-    record, identity, _ = await server.authorize(request, "reader")
-    try:
-        _require_editor(server, identity, record)
-    except Forbidden as problem:
-        # With a version, the answer is about the mutation: the client does not send it again.
-        version = (await server.catalog.summary(record.id)).version
-        return error_responses.plain(problem.code, str(problem), version=version)
-    limits = server.settings.limits
-    raw = await request_body.read(request, limits.mutation, limits.body_seconds)
-    # The user may have lost access while sending a large body.
-    role, edits = _require_editor(server, identity, server.catalog.projects.get(record.id))
-    if len(raw) > request_body.LARGE_BYTES:
-        mutation = await asyncio.to_thread(decode_push, raw, identity.user)
-    else:
-        mutation = decode_push(raw, identity.user)
-    mutation = authorize_mutation(mutation, role, edits)
-    name = f"{mutation.id[0]}/{mutation.id[1]}" if mutation.id else secrets.token_hex(4)
-    try:
-        async with server.catalog.hold(record.id) as project:
-            outcome = await project.mutate(mutation)
-    except ShareliteError as problem:
-        server.metrics.mutations.labels(problem.code).inc()
-        raise
-    result = outcome.rejection.code if outcome.rejection else outcome.kind
-    server.metrics.mutations.labels(result).inc()
-    extra = {"mutation": name, "project": record.id, "user": identity.user, "version": outcome.version}
-    logger.info("mutation %s", result, extra=extra)
-    if outcome.rejection is None:
-        return json_response(PushResult(outcome.version, outcome.kind == "committed", outcome.skipped))
-    rejection = outcome.rejection
-    return error_responses.plain(rejection.code, rejection.message, rejection.errors, version=outcome.version)
-
-
-def _require_editor(server: Backend, identity: Identity, record: ProjectRecord) -> tuple[Role, tuple[str, ...]]:
-    """The role of a user who may edit the project, and what a reader may edit. Raises as
-    `Authorizer.require_project_role`."""
-    edits = server.authorizer.edits(identity, record)
-    return server.authorizer.require_project_role(identity, record, "reader" if edits else "editor"), edits
-
-
-async def _info(server: Backend, record: ProjectRecord, identity: Identity) -> ProjectInfo:
+async def _info(call: RouteCall, project: ProjectAccess) -> ProjectInfo:
     """A project as the caller sees it. If its files are unreadable, it is listed with the problem."""
-    users = server.sockets.connected_users(record.id)
+    record = project.record
+    rights = project.rights
+    users = call.server.sockets.connected_users(record.id)
     info = ProjectInfo(
         id=record.id,
         name=record.name,
@@ -316,15 +209,13 @@ async def _info(server: Backend, record: ProjectRecord, identity: Identity) -> P
         public=record.public,
         created=record.created,
         by=record.by,
-        role=server.authorizer.role(identity, record),
+        role=None if rights is None else rights.role,
         connections=len(users),
         users=sorted(set(users)),
     )
     try:
-        summary = await server.catalog.summary(record.id)
+        summary, outdated = await project.status()
     except Exception as error:
         logger.warning("cannot read project: %r", error, extra={"project": record.id})
         return replace(info, problem=f"its files cannot be read ({type(error).__name__}); see the server's log")
-    newest = None if record.contract is None else server.catalog.contracts.get(record.contract).hash
-    outdated = newest is not None and summary.contract not in (None, newest)
     return replace(info, version=summary.version, size=summary.size, updated=summary.updated, outdated=outdated)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Annotated, TypeVar
+from collections.abc import Callable
+from typing import Annotated, Generic, TypeVar
 
 import msgspec
 from msgspec import Meta, Struct
@@ -15,9 +16,13 @@ from .backend import backend
 from .error_responses import HttpError
 
 T = TypeVar("T")
+Decoded = TypeVar("Decoded")
 #: Numbers that JavaScript represents exactly; a version that exists is at least 1.
 NonNegative = Annotated[int, Meta(ge=0, lt=SAFE_INTEGER)]
 Version = Annotated[int, Meta(ge=1, lt=SAFE_INTEGER)]
+#: The id of a client and its counter: 1, 2, 3 ...
+MutationId = tuple[Annotated[str, Meta(pattern="^[0-9a-f]{32}$")], Version]
+Tag = Annotated[str, Meta(max_length=256)]
 #: Minimum transfer rate in bytes per second, after an initial grace period.
 MIN_BYTES_PER_SECOND = 100 * 1024
 #: Larger bodies are decoded in a thread, because they would block the event loop.
@@ -34,10 +39,41 @@ class VersionQuery(Struct):
     version: Version | None = None
 
 
-async def read_json(request: Request, kind: type[T]) -> T:
-    """Read a JSON body as a struct. Raises as `read` and `decode`."""
+class JsonBody(Generic[T]):
+    """A mutation or SQL request in the format `T`. It has a decoder of its own, which hashes parts of it as they were
+    sent, to recognize retries."""
+
+    def __init__(self, request: Request) -> None:
+        self._request = request
+
+    async def decode(self, decoder: Callable[[bytes], Decoded]) -> Decoded:
+        """Read and decode it. Raises as `read` and the decoder."""
+        limits = backend(self._request).settings.limits
+        raw = await read(self._request, limits.mutation, limits.body_seconds)
+        return await asyncio.to_thread(decoder, raw) if len(raw) > LARGE_BYTES else decoder(raw)
+
+
+class BinaryBody:
+    """A body of the type application/octet-stream."""
+
+    def __init__(self, request: Request) -> None:
+        self._request = request
+
+    async def read(self, limit: int) -> bytes:
+        """Raises TooLarge, HttpError."""
+        request = self._request
+        kind = request.headers.get("content-type", "").partition(";")[0].strip().lower()
+        if kind != "application/octet-stream":
+            raise HttpError("unsupported_media_type", "the body must be application/octet-stream")
+        return await collect(request, limit, backend(request).settings.limits.body_seconds)
+
+
+async def read_json(request: Request, kind: type[T], empty: T | None) -> T:
+    """Read a JSON body as a struct. `empty`: stands for an empty body, if that is allowed. Raises as `read` and
+    `decode`."""
     limits = backend(request).settings.limits
-    return await decode(await read(request, limits.body, limits.body_seconds), kind)
+    raw = await read(request, limits.body, limits.body_seconds)
+    return await decode(raw, kind) if raw or empty is None else empty
 
 
 def query(request: Request, kind: type[T]) -> T:
@@ -70,14 +106,6 @@ async def read(request: Request, limit: int, seconds: float) -> bytes:
         raise TooLarge("the request body, with its many values decoded,", needed, MAX_DECODED_BYTES)
     backend(request).reserve_memory(request).add(needed - len(raw))
     return raw
-
-
-async def read_bytes(request: Request, limit: int, seconds: float) -> bytes:
-    """Read a binary body. Raises TooLarge, HttpError."""
-    kind = request.headers.get("content-type", "").partition(";")[0].strip().lower()
-    if kind != "application/octet-stream":
-        raise HttpError("unsupported_media_type", "the body must be application/octet-stream")
-    return await collect(request, limit, seconds)
 
 
 async def collect(request: Request, limit: int, seconds: float) -> bytes:

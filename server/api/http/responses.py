@@ -10,13 +10,19 @@ import msgspec
 from starlette.responses import Response, StreamingResponse
 from starlette.types import Receive, Scope, Send
 
+NDJSON = "application/x-ndjson"
 #: Headers of responses that are generated while they are sent: neither caches nor proxies may hold them back.
 STREAMING_HEADERS: Mapping[str, str] = {"cache-control": "no-store", "x-accel-buffering": "no"}
 
 
 def json_response(value: Any, status: int = 200) -> Response:
     """A JSON response that must not be cached."""
-    return Response(msgspec.json.encode(value), status, {"cache-control": "no-store"}, "application/json")
+    return encoded_response(msgspec.json.encode(value), status)
+
+
+def encoded_response(json: bytes, status: int = 200) -> Response:
+    """Like `json_response`, for a value that is encoded already."""
+    return Response(json, status, {"cache-control": "no-store"}, "application/json")
 
 
 async def prefetch_first(content: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
 from typing import Annotated, Any
 
 from msgspec import UNSET, Meta, Struct, UnsetType
 
 from ...errors import BadRequest
-from ...project.project_search import Hits, SearchQuery, find
+from ...project.project_search import Hits, SearchQuery
+from ...service.permissions import ProjectAction
 from ...sync.wire_format import encode_key
-from .api_route import ProjectCall
+from .api_route import PROJECT, ProjectCall, RouteList
+
+routes = RouteList()
 
 
 class SearchParameters(Struct):
@@ -42,14 +46,14 @@ class SearchResult(Struct):
     more: bool
 
 
+@routes.get(PROJECT + "/search", ProjectAction.QUERY)
 async def search(call: ProjectCall, query: SearchParameters) -> SearchResult:
     """Search rows by text and location, best matches first.
 
     The rows match all words of `text` and intersect the box `within`.
     """
-    async with call.project() as project:
-        hits = await find(project, SearchQuery(query.text, _box(query.within), query.table, query.limit))
-        return await project.readers.run(_result, hits)
+    hits = await call.project.search(SearchQuery(query.text, _box(query.within), query.table, query.limit))
+    return await asyncio.to_thread(_result, hits)
 
 
 def _result(hits: Hits) -> SearchResult:

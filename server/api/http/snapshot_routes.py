@@ -1,6 +1,6 @@
 """Snapshots: immutable database files, served completely or as byte ranges.
 
-This is a separate ASGI application. It reads cached data directly on the event loop and uses a thread only for disk
+`SnapshotResponse` reads cached data directly on the event loop and uses a thread only for disk
 reads. Starlette's FileResponse uses a thread for every piece, which limited it to 1,000 requests/s (measured).
 """
 
@@ -13,38 +13,32 @@ import re
 import time
 from collections.abc import Iterator
 from itertools import islice
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated
 from urllib.parse import quote
 
 from msgspec import Meta, Struct, convert, field
 from starlette.datastructures import Headers
-from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
-from ...auth import ANONYMOUS_IDENTITY, Identity
-from ...errors import BadRequest, Damaged, NotFound, ShareliteError, Unavailable
+from ...errors import BadRequest, Damaged, NotFound
+from ...service.download_access import SignedAccess, SnapshotGone
+from ...service.permissions import ProjectAction
 from ...storage.snapshots.byte_ranges import COMPRESSED, RangeResponse, evaluate, range_headers
 from ...storage.snapshots.chunk_store import ChunkStore
-from ...storage.snapshots.manifest import CHUNK, Manifest, Snapshot
-from ...storage.snapshots.page_diff import differing
+from ...storage.snapshots.manifest import CHUNK, Snapshot
+from ...storage.snapshots.snapshot_store import Snapshots
 from . import error_responses
-from .api_route import ProjectCall
-from .backend import Backend, backend
+from .api_route import PROJECT, ProjectCall, RouteList
 from .gzip_encoding import ChunkCompressor, CompressedBody, accepts_gzip
-from .request_body import VersionQuery, query
-
-if TYPE_CHECKING:
-    from ...catalog.catalog_records import ProjectRecord
-    from ...storage.snapshots.snapshot_store import Snapshots
+from .request_body import VersionQuery
 
 logger = logging.getLogger(__name__)
 FILE = re.compile(r"([0-9]{1,19})-([0-9a-f]{64})\.db\Z")
 #: The same identifier in a query.
 SNAPSHOT = re.compile(r"([0-9]{1,19})-([0-9a-f]{64})", re.ASCII)
-#: A signature in a query. Signatures contain no characters that need escaping.
-SIGNATURE = re.compile(rb"(?:^|&)s=([^&]+)")
-MEDIA_TYPE = b"application/vnd.sqlite3"
+DATABASE = "application/vnd.sqlite3"
+MEDIA_TYPE = DATABASE.encode()
 #: Proxies that compress everything (nginx with `gzip_types *`) skip responses with an explicit encoding.
 IDENTITY_ENCODING = (b"content-encoding", b"identity")
 MAX_AGE = 31_536_000
@@ -54,6 +48,7 @@ READ_AHEAD_CHUNKS = 8
 PIECES_PER_YIELD = 4
 #: Clients that take longer than this to read a piece are disconnected.
 PIECE_SECONDS = 60.0
+routes = RouteList()
 
 
 class SnapshotInfo(Struct):
@@ -101,131 +96,157 @@ class ChangedPages(Struct):
     pages: list[int]
 
 
-class SnapshotGone(ShareliteError):
-    """The snapshot was published once and is deleted."""
-
-    code = "gone"
-
-    def __init__(self, version: int) -> None:
-        self.message = f"the snapshot of version {version} no longer exists; use the newest one"
-
-
-class SnapshotFile:
+@routes.get("/v1/snapshots/{project}/{file}", ProjectAction.READ_SNAPSHOT)
+async def get_snapshot_file(call: ProjectCall) -> Annotated[Response, DATABASE]:
     """Download a snapshot or a byte range of it.
 
     The content of a URL never changes. If the snapshot has been deleted, the 410 response names the newest one,
     except for signed URLs.
     """
+    scope = call.request.scope
+    downloads = call.downloads
+    file = scope["path_params"]["file"]
+    match = FILE.match(file)
+    if match is None:
+        raise NotFound("snapshot", file[:100])
+
+    def requested_bytes(snapshot: Snapshot) -> tuple[int, int] | None:
+        response = _evaluate(scope, snapshot)
+        return (response.start, response.end) if scope["method"] != "HEAD" and response.status in (200, 206) else None
+
+    try:
+        snapshot = await downloads.file(int(match[1]), match[2], requested_bytes)
+    except SnapshotGone as gone:
+        successor = None if gone.successor is None else downloads.describe(gone.successor, call.root)
+        return error_responses.response(gone, snapshot=successor)
+    if isinstance(call.project, SignedAccess):
+        caching = f"public, max-age={max(0, int(call.project.expires - time.time()))}"
+    else:
+        caching = f"{'public' if downloads.is_public else 'private'}, max-age={MAX_AGE}"
+    headers = [(b"cache-control", f"{caching}, immutable, no-transform".encode())]
+    return SnapshotResponse(downloads.store(ProjectAction.READ_SNAPSHOT), downloads.chunks, snapshot, headers)
+
+
+@routes.get(PROJECT + "/db", ProjectAction.DOWNLOAD)
+async def get_database(call: ProjectCall, query: VersionQuery) -> Annotated[Response, DATABASE]:
+    """Download the database of a project, or a byte range of it.
+
+    The response header Sharelite-Version is the cursor at which the changefeed continues. Sharelite-Rights contains
+    your rights as in `welcome`.
+    """
+    downloads = call.downloads
+    snapshot = await downloads.database(query.version)
+    manifest = snapshot.manifest
+    role, edits = call.project.require(ProjectAction.DOWNLOAD)
+    record = call.project.record
+    headers = [
+        (b"cache-control", b"no-cache, no-transform" if record.public else b"private, no-cache, no-transform"),
+        (b"sharelite-version", str(manifest.version).encode()),
+        (b"sharelite-epoch", manifest.epoch.encode()),
+        (b"sharelite-rights", json.dumps({"user": call.identity.user, "role": role, "edits": edits}).encode()),
+        (b"content-disposition", f"attachment; filename*=UTF-8''{quote(record.name, safe='')}.db".encode()),
+    ]
+    return SnapshotResponse(downloads.store(), downloads.chunks, snapshot, headers, call.server.compressor)
+
+
+@routes.get(PROJECT + "/snapshot", ProjectAction.DOWNLOAD)
+async def get_snapshot(call: ProjectCall, query: SnapshotQuery) -> SnapshotInfo:
+    """Get the URL of the newest snapshot, or of that of an earlier version.
+
+    A missing snapshot is created, unless you name its hash.
+    """
+    downloads = call.downloads
+    if query.hash is not None:
+        if query.version is None:
+            raise BadRequest("hash: also give the version of the snapshot")
+        snapshot = await downloads.existing(query.version, query.hash)
+    elif query.version is not None:
+        snapshot = await downloads.publish(query.version)
+    else:
+        snapshot = await downloads.newest() or await downloads.publish(None)
+    return convert(downloads.describe(snapshot, call.root), SnapshotInfo)
+
+
+@routes.get(PROJECT + "/snapshots", ProjectAction.DOWNLOAD)
+async def list_snapshots(call: ProjectCall) -> SnapshotList:
+    """List the published snapshots that this node stores, newest first."""
+    names = await asyncio.to_thread(call.downloads.store().names)
+    return SnapshotList([ListedSnapshot(name.version, name.hash) for name in reversed(names)])
+
+
+@routes.get(PROJECT + "/pages", ProjectAction.DOWNLOAD)
+async def list_changed_pages(call: ProjectCall, query: PagesQuery) -> ChangedPages:
+    """List the numbers of database pages that may differ between two snapshots."""
+    start = _version_and_hash(query.start)
+    end = _version_and_hash(query.end)
+    return ChangedPages(start[0], end[0], await call.downloads.changed_pages(start, end))
+
+
+def _version_and_hash(name: str) -> tuple[int, str]:
+    """Raises BadRequest."""
+    match = SNAPSHOT.fullmatch(name)
+    if match is None:
+        raise BadRequest("from, to: expected snapshots as VERSION-HASH, as in their URLs")
+    return int(match[1]), match[2]
+
+
+def _evaluate(scope: Scope, snapshot: Snapshot) -> RangeResponse:
+    return evaluate(scope["method"], range_headers(scope["headers"]), snapshot.hash, snapshot.manifest.size)
+
+
+class SnapshotResponse(Response):
+    """The response to a GET or HEAD request for a snapshot, with preconditions and ranges. `compressor`: compress the
+    whole snapshot for clients that accept it."""
+
+    def __init__(
+        self,
+        snapshots: Snapshots,
+        chunks: ChunkStore,
+        snapshot: Snapshot,
+        headers: list[tuple[bytes, bytes]],
+        compressor: ChunkCompressor | None = None,
+    ) -> None:
+        self.raw_headers = headers
+        self._snapshots = snapshots
+        self._chunks = chunks
+        self._snapshot = snapshot
+        self._compressor = compressor
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        server = backend(Request(scope))
-        project = scope["path_params"]["project"]
-        file = scope["path_params"]["file"]
-        record, identity, caching = await _authorize(server, scope, project, file)
-        match = FILE.match(file)
-        if match is None:
-            raise NotFound("snapshot", file[:100])
-        version = int(match[1])
-        hash = match[2]
-        snapshots = server.snapshot_stores.of(record.id)
-        snapshot = snapshots.cached(version, hash) or await asyncio.to_thread(snapshots.find, version, hash)
-        if snapshot is None:
-            snapshot = await _fetch_from_peer(server, record, version, hash, scope)
-        if snapshot is None:
-            await (await _gone_response(server, record, identity, version, hash, scope))(scope, receive, send)
+        snapshots = self._snapshots
+        snapshot = self._snapshot
+        compressor = self._compressor
+        size = snapshot.manifest.size
+        response = _evaluate(scope, snapshot)
+        headers = [(b"etag", f'"{snapshot.hash}"'.encode()), (b"accept-ranges", b"bytes"), *self.raw_headers]
+        if response.status in (412, 416):
+            await _range_error(response, size, snapshot)(scope, receive, send)
             return
-        headers = [(b"cache-control", f"{caching}, immutable, no-transform".encode())]
-        await send_snapshot(server, snapshots, snapshot, headers, scope, receive, send)
-
-
-async def _fetch_from_peer(
-    server: Backend, record: ProjectRecord, version: int, hash: str, scope: Scope
-) -> Snapshot | None:
-    """A snapshot from another cluster node, with the requested chunks. None if no node has it. Raises Unavailable."""
-    if server.node is None:
-        return None
-    snapshot = await server.node.peer_snapshots.fetch_manifest(record.id, version, hash)
-    if snapshot is not None and scope["method"] != "HEAD":
-        response = evaluate(scope["method"], range_headers(scope["headers"]), snapshot.hash, snapshot.manifest.size)
-        if response.status in (200, 206):
-            return (
-                snapshot
-                if await server.node.peer_snapshots.fetch_range(snapshot, response.start, response.end)
-                else None
-            )
-    return snapshot
-
-
-async def _authorize(
-    server: Backend, scope: Scope, project: str, file: str
-) -> tuple[ProjectRecord, Identity | None, str]:
-    """The project, if the caller can read this snapshot, the caller's identity, and the Cache-Control value.
-
-    A signature in the URL is sufficient, and the identity is then None. An invalid one is rejected before the project
-    is looked up, so that the response does not reveal whether it exists.
-    """
-    identity = None
-    signature = SIGNATURE.search(scope["query_string"])
-    if signature is not None:
-        now = time.time()
-        visibility = "public"
-        seconds = int(server.signer.check(project, file, signature[1].decode("latin-1"), now) - now)
-        record = await server.catalog.find(project)
-    else:
-        record, identity, _ = await server.authorize(Request(scope), "reader")
-        visibility = "private" if server.authorizer.role(ANONYMOUS_IDENTITY, record) is None else "public"
-        seconds = MAX_AGE
-    return record, identity, f"{visibility}, max-age={seconds}"
-
-
-async def newest_snapshot(server: Backend, record: ProjectRecord) -> Snapshot | None:
-    """The newest snapshot; None if there is none yet. Raises Damaged."""
-    return await asyncio.to_thread(server.snapshot_stores.of(record.id).newest)
-
-
-async def send_snapshot(
-    server: Backend,
-    snapshots: Snapshots,
-    snapshot: Snapshot,
-    extra_headers: list[tuple[bytes, bytes]],
-    scope: Scope,
-    receive: Receive,
-    send: Send,
-    compressor: ChunkCompressor | None = None,
-) -> None:
-    """Respond to a GET or HEAD request for a snapshot, with preconditions and ranges. `extra_headers`: additional
-    headers; `compressor`: compress the whole snapshot for clients that accept it."""
-    size = snapshot.manifest.size
-    response = evaluate(scope["method"], range_headers(scope["headers"]), snapshot.hash, size)
-    headers = [(b"etag", f'"{snapshot.hash}"'.encode()), (b"accept-ranges", b"bytes"), *extra_headers]
-    if response.status in (412, 416):
-        await _range_error(response, size, snapshot)(scope, receive, send)
-        return
-    is_compressed = compressor is not None and response.status == 200 and accepts_gzip(Headers(scope=scope))
-    if is_compressed:
-        headers[0] = (b"etag", f'"{snapshot.hash}{COMPRESSED}"'.encode())
-        headers += [(b"content-type", MEDIA_TYPE), (b"content-encoding", b"gzip"), (b"vary", b"Accept-Encoding")]
-    elif response.status != 304:
-        headers += [(b"content-type", MEDIA_TYPE), (b"content-length", str(response.end - response.start).encode())]
-        headers.append(IDENTITY_ENCODING)
-    if response.status == 206:
-        headers.append((b"content-range", f"bytes {response.start}-{response.end - 1}/{size}".encode()))
-    bodiless = response.status == 304 or scope["method"] == "HEAD"
-    try:
-        with snapshots.reading(snapshot):
-            plain = SnapshotBody(server.snapshot_stores.chunks, snapshot, response)
-            pieces = CompressedBody(plain, compressor) if compressor is not None and is_compressed else plain
-            first = b"" if bodiless else await pieces.next()
-            await send({"type": "http.response.start", "status": response.status, "headers": headers})
-            if bodiless or not pieces.more:
-                await send({"type": "http.response.body", "body": first})
-            else:
-                await _send_all(pieces, first, receive, send)
-    except Damaged as problem:
-        snapshots.report_damage(problem)
-        logger.error("%s", problem)
-        await asyncio.to_thread(snapshots.retire_damaged, snapshot, problem)
-        raise
+        is_compressed = compressor is not None and response.status == 200 and accepts_gzip(Headers(scope=scope))
+        if is_compressed:
+            headers[0] = (b"etag", f'"{snapshot.hash}{COMPRESSED}"'.encode())
+            headers += [(b"content-type", MEDIA_TYPE), (b"content-encoding", b"gzip"), (b"vary", b"Accept-Encoding")]
+        elif response.status != 304:
+            headers += [(b"content-type", MEDIA_TYPE), (b"content-length", str(response.end - response.start).encode())]
+            headers.append(IDENTITY_ENCODING)
+        if response.status == 206:
+            headers.append((b"content-range", f"bytes {response.start}-{response.end - 1}/{size}".encode()))
+        bodiless = response.status == 304 or scope["method"] == "HEAD"
+        try:
+            with snapshots.reading(snapshot):
+                plain = SnapshotBody(self._chunks, snapshot, response)
+                pieces = CompressedBody(plain, compressor) if compressor is not None and is_compressed else plain
+                first = b"" if bodiless else await pieces.next()
+                await send({"type": "http.response.start", "status": response.status, "headers": headers})
+                if bodiless or not pieces.more:
+                    await send({"type": "http.response.body", "body": first})
+                else:
+                    await _send_all(pieces, first, receive, send)
+        except Damaged as problem:
+            snapshots.report_damage(problem)
+            logger.error("%s", problem)
+            await asyncio.to_thread(snapshots.retire_damaged, snapshot, problem)
+            raise
 
 
 async def _send_all(pieces: SnapshotBody | CompressedBody, piece: bytes, receive: Receive, send: Send) -> None:
@@ -303,143 +324,3 @@ def _range_error(response: RangeResponse, size: int, snapshot: Snapshot) -> Resp
         rejection.headers["content-range"] = f"bytes */{size}"
     rejection.headers["etag"] = f'"{snapshot.hash}"'
     return rejection
-
-
-async def _gone_response(
-    server: Backend, record: ProjectRecord, identity: Identity | None, version: int, hash: str, scope: Scope
-) -> Response:
-    """410 for a snapshot that was published once, with the newest one. A caller without an identity may have lost
-    access, and learns nothing about later versions. Raises NotFound for unknown snapshots, or Unavailable if an
-    unreachable cluster node may have the snapshot."""
-    newest = await newest_snapshot(server, record)
-    peers = None if server.node is None else server.node.peer_snapshots
-    known = await server.catalog.was_published(record.id, version, hash)
-    retired = known and newest is not None and newest.manifest.version >= version
-    if peers is not None and not retired and peers.lost_node_recently():
-        raise Unavailable("the node that may have this snapshot cannot be reached", 2.0)
-    if not known and (peers is None or not peers.has_unreachable_nodes()):
-        raise NotFound("snapshot", f"{version}-{hash}.db")
-    if identity is None or newest is None:
-        return error_responses.response(SnapshotGone(version), snapshot=None)
-    successor = describe_snapshot(server, record, identity, newest, scope)
-    return error_responses.response(SnapshotGone(version), snapshot=successor)
-
-
-def describe_snapshot(
-    server: Backend, record: ProjectRecord, identity: Identity, snapshot: Snapshot, scope: Scope
-) -> dict[str, Any]:
-    """A snapshot with a URL that this caller can use."""
-    public = server.authorizer.role(ANONYMOUS_IDENTITY, record) is not None
-    return server.signer.describe(snapshot, public, time.time(), identity.expires, scope.get("root_path", ""))
-
-
-class Database:
-    """Download the database of a project, or a byte range of it.
-
-    The response header Sharelite-Version is the cursor at which the changefeed continues. Sharelite-Rights contains
-    your rights as in `welcome`.
-    """
-
-    def __init__(self) -> None:
-        self._compressor = ChunkCompressor()
-
-    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        request = Request(scope)
-        server = backend(request)
-        record, identity, role = await server.authorize(request, "reader")
-        snapshot = await self._snapshot(server, record, query(request, VersionQuery).version)
-        manifest = snapshot.manifest
-        rights = json.dumps({"user": identity.user, "role": role, "edits": server.authorizer.edits(identity, record)})
-        headers = [
-            (b"cache-control", b"no-cache, no-transform" if record.public else b"private, no-cache, no-transform"),
-            (b"sharelite-version", str(manifest.version).encode()),
-            (b"sharelite-epoch", manifest.epoch.encode()),
-            (b"sharelite-rights", rights.encode()),
-            (b"content-disposition", f"attachment; filename*=UTF-8''{quote(record.name, safe='')}.db".encode()),
-        ]
-        await send_snapshot(
-            server, server.snapshot_stores.of(record.id), snapshot, headers, scope, receive, send, self._compressor
-        )
-
-    async def _snapshot(self, server: Backend, record: ProjectRecord, version: int | None) -> Snapshot:
-        """The snapshot of a version; None for the current one. If none can be published (disk full), the newest
-        existing one is used, and the changefeed delivers the rest."""
-        if version is not None:
-            return await _past_snapshot(server, record, version)
-        try:
-            async with server.catalog.hold(record.id) as project:
-                return await project.snapshot()
-        except Unavailable as problem:
-            snapshot = await newest_snapshot(server, record)
-            if snapshot is None:
-                raise
-            logger.warning("project %s: serving an older snapshot: %s", record.id, problem)
-            return snapshot
-
-
-async def get_snapshot(call: ProjectCall, query: SnapshotQuery) -> SnapshotInfo:
-    """Get the URL of the newest snapshot, or of that of an earlier version.
-
-    A missing snapshot is created, unless you name its hash.
-    """
-    snapshot: Snapshot | None
-    if query.hash is not None:
-        if query.version is None:
-            raise BadRequest("hash: also give the version of the snapshot")
-        snapshot = await _existing_snapshot(call.server, call.record, query.version, query.hash)
-    elif query.version is not None:
-        snapshot = await _past_snapshot(call.server, call.record, query.version)
-    else:
-        snapshot = await newest_snapshot(call.server, call.record)
-    if snapshot is None:
-        async with call.project() as project:
-            snapshot = await project.snapshot()
-    return convert(
-        describe_snapshot(call.server, call.record, call.identity, snapshot, call.request.scope), SnapshotInfo
-    )
-
-
-async def list_snapshots(call: ProjectCall) -> SnapshotList:
-    """List the published snapshots that this node stores, newest first."""
-    names = await asyncio.to_thread(call.server.snapshot_stores.of(call.record.id).names)
-    return SnapshotList([ListedSnapshot(name.version, name.hash) for name in reversed(names)])
-
-
-async def _existing_snapshot(server: Backend, record: ProjectRecord, version: int, hash: str) -> Snapshot:
-    """A snapshot that this node or another one stores. Raises SnapshotGone, Unavailable."""
-    snapshot = await asyncio.to_thread(server.snapshot_stores.of(record.id).find, version, hash)
-    if snapshot is None and server.node is not None:
-        snapshot = await server.node.peer_snapshots.fetch_manifest(record.id, version, hash)
-    if snapshot is None:
-        raise SnapshotGone(version)
-    return snapshot
-
-
-async def _past_snapshot(server: Backend, record: ProjectRecord, version: int) -> Snapshot:
-    async with server.catalog.hold(record.id) as project:
-        return await project.history.snapshot(version)
-
-
-async def list_changed_pages(call: ProjectCall, query: PagesQuery) -> ChangedPages:
-    """List the numbers of database pages that may differ between two snapshots."""
-    snapshot_stores = call.server.snapshot_stores
-    snapshots = snapshot_stores.of(call.record.id)
-
-    def compare() -> ChangedPages:
-        start = _find_manifest(snapshots, query.start)
-        end = _find_manifest(snapshots, query.end)
-        return ChangedPages(start.version, end.version, differing(snapshot_stores.chunks, start, end))
-
-    return await asyncio.to_thread(compare)
-
-
-def _find_manifest(snapshots: Snapshots, name: str) -> Manifest:
-    """The snapshot with this version and hash. Raises BadRequest, SnapshotGone."""
-    match = SNAPSHOT.fullmatch(name)
-    if match is None:
-        raise BadRequest("from, to: expected snapshots as VERSION-HASH, as in their URLs")
-    version = int(match[1])
-    snapshot = snapshots.find(version, match[2])
-    if snapshot is None:
-        raise SnapshotGone(version)
-    return snapshot.manifest

@@ -15,10 +15,12 @@ from starlette.responses import FileResponse, Response
 from starlette.staticfiles import StaticFiles
 from starlette.types import Scope
 
-from ...errors import ShareliteError, Unavailable
+from ...auth import ANONYMOUS_IDENTITY
+from ...errors import Forbidden, ShareliteError
 from ...metrics import CONTENT_TYPE
-from .backend import Backend, backend
-from .backup_routes import progress
+from ...service.operator_access import OperatorAccess
+from .backend import backend
+from .error_responses import denial
 from .gzip_encoding import accepts_gzip, compressed_file
 from .responses import json_response
 
@@ -97,50 +99,21 @@ async def healthz(request: Request) -> Response:
 
 
 async def readyz(request: Request) -> Response:
-    """Whether the server can handle requests. Raises Unavailable if it cannot, if its disk is full, or if a project is
-    out of service. Backup problems and lost history are reported but do not count. Reasons name projects, files and
-    nodes, so only owners of `*` get them."""
+    """Whether the server can handle requests; see `OperatorAccess.readiness`."""
     server = backend(request)
-    is_operator = await _is_operator(server, request)
     try:
-        if server.node is not None and (problems := server.node.problems()):
-            raise Unavailable("; ".join(problems))
-        await server.catalog.check_ready()
-    except Unavailable:
-        if is_operator:
-            raise
-        raise Unavailable("the server is not ready; to see why, send a token with the role owner for `*`") from None
-    report: dict[str, object] = {"status": "ready"}
-    if is_operator and (lost := await server.catalog.lost_history()):
-        report["history_lost"] = lost
-    if server.backup is not None:
-        report["backup"] = progress(server.backup)
-    return json_response(report)
-
-
-async def _is_operator(server: Backend, request: Request) -> bool:
-    """A probe without a valid token still gets the true status."""
-    try:
-        return (await server.identity(request)).role_everywhere() == "owner"
-    except ShareliteError:
-        return False
+        identity = await server.identity(request)
+    except ShareliteError:  # a probe without a valid token still gets the true status
+        identity = ANONYMOUS_IDENTITY
+    return json_response(await OperatorAccess(server.services, identity).readiness())
 
 
 async def metrics(request: Request) -> Response:
-    """Metrics in the Prometheus format. Requires the role owner for `*`."""
+    """Metrics in the Prometheus format."""
     server = backend(request)
-    server.authorizer.require_role(await server.identity(request), "owner")
-    server.metrics.set_projects(server.catalog.counts())
-    if server.node is not None:
-        cluster = server.node.cluster
-        server.metrics.set_cluster(
-            cluster.leading,
-            cluster.role.term,
-            cluster.delivered,
-            cluster.queued_bytes,
-            server.node.divergence.withdrawn_count,
-        )
-    if server.backup is not None:
-        scheduler = server.backup.scheduler
-        server.metrics.set_backup(scheduler.lag_seconds, scheduler.pending_count, scheduler.failing)
-    return Response(server.metrics.render(), headers={"content-type": CONTENT_TYPE, "cache-control": "no-store"})
+    identity = await server.identity(request)
+    try:
+        text = OperatorAccess(server.services, identity).metrics()
+    except Forbidden as forbidden:
+        raise denial(identity, forbidden) from None
+    return Response(text, headers={"content-type": CONTENT_TYPE, "cache-control": "no-store"})

@@ -13,19 +13,22 @@ from contextlib import AsyncExitStack
 from functools import partial
 from typing import TYPE_CHECKING
 
+import msgspec
 from msgspec import Raw
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
-from ...auth import LEEWAY_SECONDS, Identity, rate_limit_key
-from ...errors import CursorGone, MutationOutcomeUnknown, NotFound, ShareliteError, Unauthenticated
+from ...auth import LEEWAY_SECONDS, rate_limit_key
+from ...errors import CursorGone, MutationOutcomeUnknown, ShareliteError
 from ...model import Outcome
+from ...service.download_access import DownloadAccess
+from ...service.feed_access import FeedAccess
+from ...service.permissions import ProjectAction
+from ...service.project_access import ProjectAccess
 from ...sync.client_session import ClientSession
-from ...sync.edit_rights import unknown_edit_rights
 from ...sync.session_actions import AdmitMutation, Authenticate, CloseSession, Greeting, ReadLog, WakeSessions
 from ...sync.session_messages import Sender
 
 if TYPE_CHECKING:
-    from ...catalog.catalog_records import ProjectRecord
     from ...project.project import Project
     from .project_room import ProjectRoom
     from .websockets import WebSockets
@@ -45,7 +48,7 @@ class LiveConnection:
         self.session = ClientSession(sockets.settings.limits, self._loop.time())
         #: Set when the client has been admitted.
         self.user = self.counted_as = ""
-        self._identity: Identity | None = None
+        self._access: ProjectAccess | None = None
         self.task: asyncio.Task[object] | None = None
         self._sockets = sockets
         self._websocket = websocket
@@ -96,11 +99,11 @@ class LiveConnection:
             self._dropped = True
             self.task.cancel()
 
-    def update_rights(self, record: ProjectRecord) -> None:
+    def update_rights(self) -> None:
         """Update the user's rights after the project was renamed or its visibility changed."""
-        assert self._identity is not None
+        assert self._access is not None
         try:
-            self.session.set_rights(*self._rights(self._identity, record))
+            self.session.set_rights(*self._access.require(ProjectAction.FOLLOW))
         except ShareliteError as problem:
             self.session.goodbye(problem)
         self._reserve_client_id()
@@ -174,22 +177,18 @@ class LiveConnection:
 
     async def _authenticate(self, action: Authenticate) -> None:
         """Verify a token, then admit the client, extend its session or disconnect it."""
-        sockets = self._sockets
+        services = self._sockets.services
         session = self.session
         try:
-            identity = await sockets.authorizer.identify(action.token, self._websocket)
-            try:
-                record = await sockets.catalog.find(self._id)
-            except NotFound:
-                raise Unauthenticated if identity.anonymous else NotFound("project", self._id) from None
-            role, edits = self._rights(identity, record)
-            self._identity = identity
+            identity = await services.authorizer.identify(action.token, self._websocket)
+            self._access = access = await ProjectAccess.find(services, identity, self._id, ProjectAction.FOLLOW)
             expires = None
             if identity.expires is not None:
                 expires = self._loop.time() + identity.expires + LEEWAY_SECONDS - time.time()
             if action.after_hello:
-                await self._greet(identity, expires)
+                await self._greet(access, expires)
             else:
+                role, edits = access.require(ProjectAction.FOLLOW)
                 session.renew(identity.user, role, expires, edits)
                 self._reserve_client_id()
         except ShareliteError as problem:
@@ -198,37 +197,19 @@ class LiveConnection:
             logger.exception("opening the session failed", extra={"project": self._id})
             session.goodbye(CannotOpen())
 
-    def _rights(self, identity: Identity, record: ProjectRecord) -> tuple[str, tuple[str, ...]]:
-        """The role, and what a reader may edit. Raises an error if access is denied."""
-        authorizer = self._sockets.authorizer
-        return authorizer.require_project_role(identity, record, "reader"), authorizer.edits(identity, record)
-
-    async def _greet(self, identity: Identity, expires: float | None) -> None:
+    async def _greet(self, access: ProjectAccess, expires: float | None) -> None:
         if self._project is None:
-            self._project = await self._stack.enter_async_context(self._sockets.catalog.hold(self._id))
+            self._project = await self._stack.enter_async_context(access.hold(ProjectAction.FOLLOW))
         project = self._project
-        await self._sockets.catalog.upgrade_contract(project)
-        cursor, digest = self.session.requested_cursor
-        await project.catch_up_to(cursor)
-        cursor_gone = None
-        try:
-            await project.check_cursor(cursor, digest)
-        except CursorGone as problem:
-            cursor_gone = problem
-        root = self._websocket.scope.get("root_path", "")
-        snapshot = await self._sockets.snapshot(self._sockets.catalog.projects.get(self._id), identity, root)
+        identity = access.identity
+        feed = FeedAccess(access)
+        cursor_gone = await feed.resume(project, *self.session.requested_cursor)
+        snapshot = await DownloadAccess(access).describe_newest(self._websocket.scope.get("root_path", ""))
         # Changes of the rights are sent only to clients in the room. From here on this client is one of them.
-        role, edits = self._rights(identity, self._sockets.catalog.require_available(project))
+        role, edits = feed.admit(project)
         if self._room is None:
             sender = Sender(identity.user, role, edits)
             self._room = self._sockets.enter(self, project, sender, rate_limit_key(identity, self._websocket))
-        for edit in unknown_edit_rights(edits, project.contract.tables):
-            logger.info(
-                "the token of %s allows editing %s, which the contract does not have",
-                identity.user,
-                edit,
-                extra={"project": project.id},
-            )
         self.session.greet(
             Greeting(
                 project=project.id,
@@ -240,7 +221,7 @@ class LiveConnection:
                 user=identity.user,
                 role=role,
                 expires=expires,
-                snapshot=Raw(snapshot),
+                snapshot=Raw(msgspec.json.encode(snapshot)),
                 edits=edits,
                 gone=cursor_gone,
             )

@@ -5,18 +5,14 @@ from __future__ import annotations
 import asyncio
 import logging
 import random
-import time
 from typing import TYPE_CHECKING
 
-import msgspec
 from starlette.websockets import WebSocket
 
-from ...auth import ANONYMOUS_IDENTITY, Authorizer, Identity
 from ...config import Settings
-from ...errors import Damaged, RateLimited, ShareliteError
-from ...metrics import Metrics
+from ...errors import RateLimited, ShareliteError
 from ...model import Outcome
-from ...storage.snapshots.signed_urls import Signer
+from ...service.services import Services
 from ...sync.session_actions import AdmitMutation
 from ...sync.session_messages import Sender
 from .live_connection import LiveConnection
@@ -24,9 +20,7 @@ from .presence_relay import PresenceRelay
 from .project_room import ForeignClient, ProjectRoom
 
 if TYPE_CHECKING:
-    from ...catalog.catalog import Catalog
     from ...catalog.catalog_records import ProjectRecord
-    from ...cluster.node_links import NodeLinks
     from ...project.project import Project
 
 logger = logging.getLogger(__name__)
@@ -36,23 +30,12 @@ CLOSE_SECONDS = 3.0
 class WebSockets:
     """All live websockets of a server."""
 
-    def __init__(
-        self,
-        catalog: Catalog,
-        authorizer: Authorizer,
-        settings: Settings,
-        metrics: Metrics,
-        signer: Signer,
-        links: NodeLinks | None = None,
-    ) -> None:
-        """`links`: to the other nodes of a cluster."""
+    def __init__(self, services: Services, settings: Settings) -> None:
         self._rooms: dict[str, ProjectRoom] = {}
-        self._relay = None if links is None else PresenceRelay(links, self._rooms)
-        self.catalog = catalog
-        self.authorizer = authorizer
+        self._relay = None if services.node is None else PresenceRelay(services.node.links, self._rooms)
+        self.services = services
         self.settings = settings
-        self.metrics = metrics
-        self._signer = signer
+        self.metrics = services.metrics
         self._connections: set[LiveConnection] = set()
         #: The number of connections of each client, see `counted_as`.
         self._clients: dict[str, int] = {}
@@ -72,18 +55,6 @@ class WebSockets:
         finally:
             self._connections.discard(connection)
             self.metrics.sockets.dec()
-
-    async def snapshot(self, record: ProjectRecord, identity: Identity, root: str) -> bytes:
-        """The newest snapshot of a project as JSON; `null` if there is none, or it is damaged."""
-        snapshots = self.catalog.snapshot_stores.of(record.id)
-        try:
-            snapshot = snapshots.newest() if snapshots.is_newest_cached else await asyncio.to_thread(snapshots.newest)
-        except Damaged:
-            snapshot = None
-        public = self.authorizer.role(ANONYMOUS_IDENTITY, record) is not None
-        return msgspec.json.encode(
-            snapshot and self._signer.describe(snapshot, public, time.time(), identity.expires, root)
-        )
 
     def connected_users(self, project: str) -> list[str]:
         """The users connected to a project, one entry for each connection."""
@@ -127,7 +98,7 @@ class WebSockets:
         """Update the rights of connected clients after a project was renamed or its visibility changed."""
         room = self._rooms.get(record.id)
         for connection in list(room.connections) if room else ():
-            connection.update_rights(record)
+            connection.update_rights()
 
     def disconnect(self, project: str, problem: ShareliteError) -> None:
         """Disconnect all clients of a project that was deleted or cannot be served."""

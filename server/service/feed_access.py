@@ -1,0 +1,145 @@
+"""One caller's access to the changefeed of a project."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncGenerator
+from contextlib import AsyncExitStack
+
+from ..budget import Reservation
+from ..errors import CursorGone, Restoring, Unavailable
+from ..model import EncodedCommit
+from ..project.project import Project
+from ..sync.edit_rights import unknown_edit_rights
+from .permissions import ProjectAction, ProjectRights
+from .project_access import ProjectAccess
+
+logger = logging.getLogger(__name__)
+PAGE_COMMITS = 100
+
+
+class FeedAccess:
+    """Denied actions raise as `ProjectAccess.require`."""
+
+    def __init__(self, access: ProjectAccess) -> None:
+        self._access = access
+        self._services = access.services
+
+    async def open(
+        self, after: int, epoch: str | None, digest: str | None, memory: Reservation, stack: AsyncExitStack
+    ) -> CommitReader:
+        """Read the log after a cursor. The project stays open until `stack` is closed. Raises CursorGone if the cursor
+        belongs to another log."""
+        project = await stack.enter_async_context(self._access.hold(ProjectAction.FOLLOW))
+        if epoch not in (None, project.epoch):
+            raise CursorGone(f"the project was restored, and version {after} belongs to its earlier log")
+        await project.catch_up_to(after)  # the client may have this version from another node
+        await project.check_cursor(after, digest)
+        return CommitReader(self._access, project, after, memory)
+
+    async def resume(self, project: Project, after: int, digest: str | None) -> CursorGone | None:
+        """Prepare the held project for a live session. Returns why the feed cannot continue from its cursor, if so."""
+        await self._services.catalog.upgrade_contract(project)
+        await project.catch_up_to(after)
+        try:
+            await project.check_cursor(after, digest)
+        except CursorGone as gone:
+            return gone
+        return None
+
+    def admit(self, project: Project) -> ProjectRights:
+        """The rights with which a live session starts; it applies them to its mutations with `authorize_mutation`. Also
+        raises as `Catalog.require_available`."""
+        self._services.catalog.require_available(project)
+        rights = self._access.require(ProjectAction.FOLLOW)
+        for edit in unknown_edit_rights(rights.edits, project.contract.tables):
+            logger.info(
+                "the token of %s allows editing %s, which the contract does not have",
+                self._access.identity.user,
+                edit,
+                extra={"project": project.id},
+            )
+        return rights
+
+    async def follow(self, after: int | None) -> AsyncGenerator[EncodedCommit]:
+        """Yield every commit after a version (None: from now on) once and in order, and reopen the project if it stops.
+
+        A slow consumer only keeps its cursor, no queue. Raises CursorGone if the version is newer than the project or
+        the project was restored, NotFound once it is deleted, Unavailable when the server shuts down.
+        """
+        services = self._services
+        cursor = after
+        epoch = None
+        while True:
+            async with self._access.hold(ProjectAction.FOLLOW) as project, services.watch(project) as changed:
+                if epoch not in (None, project.epoch):
+                    raise CursorGone("the project was restored")
+                epoch = project.epoch
+                cursor = project.version if cursor is None else cursor
+                while project.failure is None:
+                    self._access.require(ProjectAction.FOLLOW)
+                    if isinstance(services.catalog.withdrawn.get(project.id), Restoring):
+                        raise CursorGone("the project is being restored")
+                    if services.stopping:
+                        raise Unavailable("the server is shutting down")
+                    changed.clear()
+                    page = await project.commits(cursor, PAGE_COMMITS)
+                    for commit in page:
+                        yield commit
+                        cursor = commit.version
+                    if not page:
+                        await changed.wait()
+
+
+class CommitReader:
+    """Reads the commits of an open project in pages, for a client. `memory` is for the last page and its copy in the
+    response; without enough of it, reading raises Unavailable."""
+
+    def __init__(self, access: ProjectAccess, project: Project, after: int, memory: Reservation) -> None:
+        self.epoch = project.epoch
+        self._access = access
+        self._project = project
+        self._cursor = after
+        self._memory = memory
+
+    @property
+    def version(self) -> int:
+        """The project's current version."""
+        return self._project.version
+
+    @property
+    def digest(self) -> str:
+        """Of the log at `version`."""
+        return self._project.feed.digest
+
+    async def page(self, limit: int) -> list[EncodedCommit]:
+        self._memory.release()
+        page = await self._project.commits(self._cursor, limit)
+        self._memory.add(2 * sum([len(commit.json) for commit in page]))
+        if page:
+            self._cursor = page[-1].version
+        return page
+
+    async def lines(self, until: int) -> AsyncGenerator[bytes]:
+        """The commits up to a version, one per line."""
+        while self._cursor < until:
+            page = await self.page(min(1000, until - self._cursor))
+            yield b"".join(commit.json + b"\n" for commit in page)
+
+    async def follow(self, limit: int, idle_seconds: float) -> AsyncGenerator[list[EncodedCommit]]:
+        """Yield pages as commits arrive, and an empty one after `idle_seconds` without any. Ends when the identity
+        expires or the server shuts down. Raises as `Catalog.require_available` and `ProjectAccess.require`."""
+        services = self._access.services
+        async with services.watch(self._project) as changed:
+            while not services.stopping and not self._access.identity.is_expired:
+                services.catalog.require_available(self._project)
+                self._access.require(ProjectAction.FOLLOW)
+                changed.clear()
+                if page := await self.page(limit):
+                    yield page
+                    continue
+                try:
+                    await asyncio.wait_for(changed.wait(), idle_seconds)
+                except TimeoutError:
+                    yield []

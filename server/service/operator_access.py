@@ -1,0 +1,161 @@
+"""One caller's access to the operation of the server: cluster, backup, readiness and metrics."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from msgspec import Struct
+from msgspec.structs import asdict
+
+from ..auth import Identity
+from ..backup.restore_point import RestorePoint
+from ..errors import ShareliteError, Unavailable
+from ..replication.cluster_node import ClusterNode
+from .permissions import ServerAction, is_allowed, require_action
+from .services import Backup, Services
+
+
+class NotClustered(ShareliteError):
+    code = "not_found"
+    message = "this server does not belong to a cluster"
+
+
+class NoBackup(ShareliteError):
+    code = "not_found"
+    message = "this server has no backup; start it with --backup"
+
+
+class BackupProgress(Struct):
+    """`behind_seconds`: the age of the oldest change that is not in the backup; `waiting`: the number of projects with
+    such changes."""
+
+    behind_seconds: float
+    waiting: int
+    failing: bool
+
+
+class BackedUpProject(Struct):
+    """The newest version and the newest snapshot in the backup, and why the project cannot be backed up."""
+
+    id: str
+    name: str
+    version: int | None
+    snapshot: int | None
+    problem: str | None
+
+
+class BackupStatus(BackupProgress, kw_only=True):
+    """`problem`: why backups currently fail."""
+
+    address: str
+    problem: str | None
+    projects: list[BackedUpProject]
+
+
+class RestoredProject(Struct):
+    id: str
+    name: str
+    version: int
+    replaced: bool
+
+
+class OperatorAccess:
+    """Denied actions raise Forbidden."""
+
+    def __init__(self, services: Services, identity: Identity) -> None:
+        self._services = services
+        self._identity = identity
+
+    async def cluster_status(self) -> dict[str, Any]:
+        return await self._node(ServerAction.VIEW_CLUSTER).status()
+
+    async def remove_node(self, node: str) -> None:
+        await self._node(ServerAction.MANAGE_CLUSTER).remove(node)
+
+    async def transfer_leadership(self, node: str | None) -> None:
+        await self._node(ServerAction.MANAGE_CLUSTER).transfer(node)
+
+    def _node(self, action: ServerAction) -> ClusterNode:
+        """Raises NotClustered."""
+        require_action(self._identity, action)
+        if self._services.node is None:
+            raise NotClustered
+        return self._services.node
+
+    def backup_status(self) -> BackupStatus:
+        backup = self._backup()
+        scheduler = backup.scheduler
+        projects = []
+        for record in self._services.catalog.projects.ready():
+            position = scheduler.uploaded(record.id)
+            problem = scheduler.problems.get(record.id)
+            version, snapshot = (None, None) if position is None else (position.version, position.snapshot)
+            projects.append(BackedUpProject(record.id, record.name, version, snapshot, problem))
+        lag = asdict(_progress(backup))
+        return BackupStatus(**lag, address=scheduler.address, problem=scheduler.problem, projects=projects)
+
+    async def restore_as_new(self, project: str, point: RestorePoint, name: str | None) -> RestoredProject:
+        """`project`: id or name in the backup."""
+        record, done = await self._backup().restores.restore_as_new(project, point, name, self._identity.user)
+        return RestoredProject(record.id, record.name, done.version, replaced=False)
+
+    async def restore_in_place(self, project: str, point: RestorePoint) -> RestoredProject:
+        """`project`: id or name."""
+        restores = self._backup().restores
+        projects = self._services.catalog.projects
+        record = projects.by_name(project) or projects.get(project)
+        done = await restores.restore_in_place(record, point)
+        return RestoredProject(record.id, record.name, done.version, replaced=True)
+
+    def _backup(self) -> Backup:
+        """Raises NoBackup."""
+        require_action(self._identity, ServerAction.MANAGE_BACKUP)
+        if self._services.backup is None:
+            raise NoBackup
+        return self._services.backup
+
+    async def readiness(self) -> dict[str, object]:
+        """Raises Unavailable if the server cannot handle requests, if its disk is full, or if a project is out of
+        service. Backup problems and lost history are reported but do not count. Anyone can ask, but reasons name
+        projects, files and nodes, so they need `MONITOR`."""
+        services = self._services
+        sees_reasons = is_allowed(self._identity, ServerAction.MONITOR)
+        try:
+            if services.node is not None and (problems := services.node.problems()):
+                raise Unavailable("; ".join(problems))
+            await services.catalog.check_ready()
+        except Unavailable:
+            if sees_reasons:
+                raise
+            raise Unavailable("the server is not ready; to see why, send a token with the role owner for `*`") from None
+        report: dict[str, object] = {"status": "ready"}
+        if sees_reasons and (lost := await services.catalog.lost_history()):
+            report["history_lost"] = lost
+        if services.backup is not None:
+            report["backup"] = _progress(services.backup)
+        return report
+
+    def metrics(self) -> bytes:
+        """The current metrics in the Prometheus format."""
+        require_action(self._identity, ServerAction.MONITOR)
+        services = self._services
+        metrics = services.metrics
+        metrics.set_projects(services.catalog.counts())
+        if services.node is not None:
+            cluster = services.node.cluster
+            metrics.set_cluster(
+                cluster.leading,
+                cluster.role.term,
+                cluster.delivered,
+                cluster.queued_bytes,
+                services.node.divergence.withdrawn_count,
+            )
+        if services.backup is not None:
+            scheduler = services.backup.scheduler
+            metrics.set_backup(scheduler.lag_seconds, scheduler.pending_count, scheduler.failing)
+        return metrics.render()
+
+
+def _progress(backup: Backup) -> BackupProgress:
+    scheduler = backup.scheduler
+    return BackupProgress(round(scheduler.lag_seconds, 1), scheduler.pending_count, scheduler.failing)

@@ -1,0 +1,205 @@
+"""One caller's access to one project: the check that every action passes, and the actions on the project as a whole.
+
+`sql_access.py`, `feed_access.py`, `history_access.py` and `download_access.py` have the other actions.
+"""
+
+from __future__ import annotations
+
+import logging
+import secrets
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, nullcontext
+from typing import Literal, NamedTuple
+
+from ..auth import Identity
+from ..catalog.catalog_records import ProjectRecord
+from ..errors import Forbidden, NotFound, ShareliteError
+from ..model import ContractChange, Mutation, Outcome
+from ..project.project import Project
+from ..project.project_search import Hits, SearchQuery, find
+from ..project.project_sql import wait_for_version
+from ..schema.contract import Contract
+from ..storage.project_summaries import ProjectSummary
+from ..sync.edit_rights import authorize_mutation
+from ..transfer.csv_import import CsvImported, CsvOptions
+from ..transfer.new_keys import autoincrement_numbers
+from .permissions import ProjectAction, ProjectRights, hidden_project, require_name
+from .services import Services
+
+logger = logging.getLogger(__name__)
+#: How recent this node must be for a read.
+ReadLevel = Literal["any", "session", "linearizable", "strict"]
+
+
+class MutationForbidden(Forbidden):
+    """With a version, the answer is about the mutation: the client does not send it again."""
+
+    def __init__(self, forbidden: Forbidden, version: int) -> None:
+        self.message = forbidden.message
+        self.version = version
+
+
+class ProjectStatus(NamedTuple):
+    """`outdated`: the project uses an older version of its contract."""
+
+    summary: ProjectSummary
+    outdated: bool
+
+
+class ProjectAccess:
+    """Each action checks the rights that the caller has at that moment, because a project can be renamed or deleted
+    while a request arrives or a connection is open (SPEC P360). Denied actions raise as `require`.
+
+    A connection replaces `identity` when its client sends a new token.
+    """
+
+    def __init__(self, services: Services, identity: Identity, record: ProjectRecord) -> None:
+        self.services = services
+        self.identity = identity
+        self.id = record.id
+        #: As of the last check.
+        self.record = record
+        self._kept_open: Project | None = None
+
+    @staticmethod
+    async def find(
+        services: Services,
+        identity: Identity,
+        project: str,
+        action: ProjectAction,
+        *,
+        by_name: bool = False,
+        level: ReadLevel = "any",
+    ) -> ProjectAccess:
+        """Find a project by id or name, if the caller may perform an action. Raises as `require`, and Unavailable if
+        this node cannot reach or prove the consistency level."""
+        node = services.node
+        index = None
+        if node is not None and level in ("linearizable", "strict"):
+            index = await node.wait_for_catalog(level == "strict")  # the catalog is current, too
+        try:
+            record = await (services.catalog.find_named(project) if by_name else services.catalog.find(project))
+            access = ProjectAccess(services, identity, record)
+            access.require(action)
+        except NotFound:  # must not reveal the id of a hidden project
+            raise hidden_project(identity, f"name:{project}" if by_name else project) from None
+        except Forbidden as forbidden:
+            if action is ProjectAction.MUTATE and not identity.anonymous:
+                raise MutationForbidden(forbidden, (await services.catalog.summary(record.id)).version) from None
+            raise
+        if node is not None and index is not None:
+            await node.wait_for_index(record.id, index)
+        return access
+
+    def require(self, action: ProjectAction) -> ProjectRights:
+        """The caller's current rights. Raises Forbidden if they do not allow the action, and NotFound or
+        Unauthenticated if the project is hidden or deleted."""
+        try:
+            self.record = self.services.catalog.projects.get(self.id)
+        except NotFound:
+            raise hidden_project(self.identity, self.id) from None
+        rights = self.services.authorizer.rights(self.identity, self.record)
+        if rights is None:
+            raise hidden_project(self.identity, self.id)
+        if not rights.allow(action):
+            raise Forbidden(action.role, rights.role)
+        return rights
+
+    def hold(self, action: ProjectAction) -> AbstractAsyncContextManager[Project]:
+        """Check an action, and open the project for it. Raises as `require` and `Catalog.hold`."""
+        self.require(action)
+        return self._open()
+
+    def _open(self) -> AbstractAsyncContextManager[Project]:
+        if self._kept_open is not None and self._kept_open.ended is None:
+            return nullcontext(self._kept_open)
+        return self.services.catalog.hold(self.id)
+
+    async def keep_open(self, action: ProjectAction, stack: AsyncExitStack) -> Project:
+        """Like `hold`, but for all actions of a connection. The connection closes `stack` when it ends, and puts
+        nothing else on it. A project that has stopped is opened again."""
+        if self._kept_open is None or self._kept_open.ended is not None:
+            await stack.aclose()
+            self._kept_open = await stack.enter_async_context(self.hold(action))
+        return self._kept_open
+
+    async def wait_for_version(self, version: int) -> None:
+        """Wait until this node has a version that the caller has seen. Raises Unavailable."""
+        async with self._open() as project:
+            await wait_for_version(project, version)
+
+    async def mutate(self, mutation: Mutation) -> Outcome:
+        """Commit a mutation, or record why it is rejected. Raises NotProcessed."""
+        mutation = authorize_mutation(mutation, *self.require(ProjectAction.MUTATE))
+        counter = self.services.metrics.mutations
+        try:
+            async with self._open() as project:
+                outcome = await project.mutate(mutation)
+        except ShareliteError as problem:
+            counter.labels(problem.code).inc()
+            raise
+        result = outcome.rejection.code if outcome.rejection else outcome.kind
+        counter.labels(result).inc()
+        name = f"{mutation.id[0]}/{mutation.id[1]}" if mutation.id else secrets.token_hex(4)
+        logger.info("mutation %s", result, extra=self.log_fields(mutation=name, version=outcome.version))
+        return outcome
+
+    async def import_csv(self, content: bytes, options: CsvOptions) -> CsvImported:
+        self.require(ProjectAction.WRITE)
+        return await self.services.imports.import_csv(self.id, content, options, self.identity.user)
+
+    async def search(self, query: SearchQuery) -> Hits:
+        async with self.hold(ProjectAction.QUERY) as project:
+            return await find(project, query)
+
+    async def contract(self, version: int | None) -> tuple[Contract, list[ContractChange]]:
+        """The contract of a version (None: the current one), and the changes that led to it."""
+        async with self.hold(ProjectAction.VIEW) as project:
+            contract = await project.history.contract(version)
+            changes = await project.history.contract_changes()
+        return contract, [change for change in changes if version is None or change.version <= version]
+
+    async def tables(self, version: int | None) -> tuple[Contract, dict[str, int]]:
+        """The contract of a version, and the largest key until now of each table with `autoincrement`."""
+        async with self.hold(ProjectAction.VIEW) as project:
+            contract = await project.history.contract(version)
+            counts = any(table.autoincrement for table in contract.tables.values())
+            return contract, await project.read(autoincrement_numbers) if counts else {}
+
+    async def status(self) -> ProjectStatus:
+        """Version, size and last commit. Raises any error if the files are unreadable.
+
+        Not checked again: it completes the answer to an action, which may have ended the caller's access.
+        """
+        catalog = self.services.catalog
+        summary = await catalog.summary(self.id)
+        newest = None if self.record.contract is None else catalog.contracts.get(self.record.contract).hash
+        return ProjectStatus(summary, newest is not None and summary.contract not in (None, newest))
+
+    @property
+    def rights(self) -> ProjectRights | None:
+        """For `record`. None if the caller's own change has ended their access."""
+        return self.services.authorizer.rights(self.identity, self.record)
+
+    async def update(self, name: str | None, public: bool | None) -> None:
+        """Rename the project, and change whether everyone can read it. None keeps the current value."""
+        self.require(ProjectAction.UPDATE)
+        catalog = self.services.catalog
+        if name is not None:
+            require_name(self.identity, name, self.id)
+            self._announce(await catalog.rename(self.id, name, self.identity.user))  # now: `set_public` can fail
+        if public is not None:
+            self._announce(await catalog.set_public(self.id, public, self.identity.user))
+        logger.info("project updated", extra=self.log_fields())
+
+    def _announce(self, record: ProjectRecord) -> None:
+        self.record = record
+        for listener in self.services.on_access_change:
+            listener(record)
+
+    async def delete(self) -> None:
+        self.require(ProjectAction.DELETE)
+        await self.services.catalog.delete(self.id, self.identity.user)
+        logger.info("project deleted", extra=self.log_fields())
+
+    def log_fields(self, **more: object) -> dict[str, object]:
+        return {"project": self.id, "user": self.identity.user, **more}

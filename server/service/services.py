@@ -1,0 +1,98 @@
+"""The parts of a running server that the service layer works with."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from typing import NamedTuple
+
+from ..backup.backup_scheduler import BackupScheduler
+from ..backup.restore_service import RestoreService
+from ..catalog.catalog import Catalog
+from ..catalog.catalog_records import ProjectRecord
+from ..catalog.text_compaction import TextCompaction
+from ..metrics import Metrics
+from ..project.interactive_transactions import InteractiveTransactions
+from ..project.project import Project
+from ..replication.cluster_node import ClusterNode
+from ..storage.snapshots.signed_urls import Signer
+from ..transfer.export_service import ExportService
+from ..transfer.import_service import ImportService
+from .permissions import Authorizer
+
+
+class Backup(NamedTuple):
+    """The services of a server that has a backup."""
+
+    scheduler: BackupScheduler
+    restores: RestoreService
+
+
+class Services:
+    """Shared by all callers, and without access checks: interfaces pass it to an `...Access` class with an identity.
+
+    `node` is the server's part in a cluster; None for a standalone server.
+    """
+
+    def __init__(
+        self,
+        catalog: Catalog,
+        authorizer: Authorizer,
+        metrics: Metrics,
+        signer: Signer,
+        node: ClusterNode | None,
+        imports: ImportService,
+        exports: ExportService,
+        texts: TextCompaction,
+        backup: Backup | None,
+    ) -> None:
+        self.catalog = catalog
+        self.authorizer = authorizer
+        self.metrics = metrics
+        self.signer = signer
+        self.node = node
+        self.imports = imports
+        self.exports = exports
+        self.texts = texts
+        self.backup = backup
+        self.transactions = InteractiveTransactions()
+        #: Called after a change of a project that can affect who has access to it.
+        self.on_access_change: list[Callable[[ProjectRecord], None]] = []
+        self.stopping = False
+        self._watchers: set[asyncio.Event] = set()
+
+    def stop(self) -> None:
+        """End the feeds that callers follow."""
+        self.stopping = True
+        self.wake()
+
+    def wake(self) -> None:
+        """Let the feeds that callers follow check whether they may continue."""
+        for event in self._watchers:
+            event.set()
+
+    @asynccontextmanager
+    async def watch(self, project: Project) -> AsyncIterator[asyncio.Event]:
+        """An event that is set after every commit, when the project is closed or deleted, and on shutdown."""
+        changed = asyncio.Event()
+        subscription = project.feed.subscribe(changed.set)
+        holder = _FeedHolder(changed)
+        self._watchers.add(changed)
+        project.holders.add(holder)
+        try:
+            yield changed
+        finally:
+            project.holders.discard(holder)
+            self._watchers.discard(changed)
+            subscription.close()
+
+
+class _FeedHolder:
+    """Wakes a follower when its project is closed, so that it releases the project."""
+
+    def __init__(self, changed: asyncio.Event) -> None:
+        self._changed = changed
+
+    async def abort(self, why: str) -> None:
+        self._changed.set()
