@@ -350,7 +350,7 @@ class Sharelite(Starlette):
             raise
         me = NodeRecord(node_identity.node, node_identity.incarnation, config.me.raft, config.me.peer, config.me.url)
         node = ClusterNode(
-            config, member.port(config, node_identity, data, joins), workers.batches, links, files, data,
+            config, member.port(config, node_identity, data, joins), links, files, data,
             stop_server=lambda why: self.ended(why),
             after_election=lambda catalog: self._put_contracts(catalog, contracts),
         )  # fmt: skip

@@ -50,7 +50,7 @@ class ApplyQueue:
         self._held_back: deque[DeliveredEntry] | None = None
         self._lock = threading.Lock()
         #: Called once when the next entry arrives.
-        self._waiter: Callable[[], None] | None = None
+        self._waiter: Callable[[], object] | None = None
         self._closed = False
 
     def put(self, index: int, item: ProposedEntry, fetched: bool = False) -> None:
@@ -148,7 +148,7 @@ class ApplyQueue:
             delivered = self._items.popleft()
         self._cluster.release(len(delivered.item.body))
 
-    def when_delivered(self, proceed: Callable[[], None], keep_waiting: Callable[[], bool]) -> None:
+    def when_delivered(self, proceed: Callable[[], object], keep_waiting: Callable[[], bool]) -> None:
         """Call `proceed` once, when an entry arrives or on `wake_waiter`. Calls it immediately if an entry is queued or
         `keep_waiting`, evaluated under the lock, returns False."""
         with self._lock:

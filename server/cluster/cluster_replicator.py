@@ -12,9 +12,12 @@ import logging
 import secrets
 import threading
 import time
-from collections.abc import Callable, Generator, Sequence
+from abc import ABC, abstractmethod
+from collections import deque
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future
-from typing import NamedTuple, Protocol, TypeVar
+from contextlib import AbstractContextManager
+from typing import Generic, Protocol, TypeVar
 
 import apsw
 
@@ -22,7 +25,7 @@ from .apply_queue import ApplyQueue
 from .proposal_batch import PendingProposal, ProposalBatcher
 from .raft_port import RaftPort, RaftRole
 from .record_payload import DIGEST_BYTES, LogHead, ProposedEntry, unpack
-from .single_node import ReplicationResult
+from .single_node import LocalReplication, PendingReplication, ReplicationResult
 
 logger = logging.getLogger(__name__)
 
@@ -61,27 +64,6 @@ class ReplicatedLog(Protocol[RecordT, EntryT]):
     def append(self, records: Sequence[RecordT], entry: EntryT | None) -> None: ...
 
 
-class DeliveryWait(NamedTuple):
-    """Wait up to `seconds` for the next entry of an apply queue, unless `keep_waiting` returns False."""
-
-    apply_queue: ApplyQueue
-    seconds: float
-    keep_waiting: Callable[[], bool]
-
-    def then(self, proceed: Callable[[], None]) -> None:
-        self.apply_queue.when_delivered(proceed, self.keep_waiting)
-
-
-class BarrierWait(NamedTuple):
-    """Wait up to `seconds` for a read barrier."""
-
-    barrier: Future[int]
-    seconds: float
-
-    def then(self, proceed: Callable[[], None]) -> None:
-        self.barrier.add_done_callback(lambda _: proceed())
-
-
 class ReplicatorHost(Protocol):
     """The node that a replicator runs in. Called on the port's thread and on workers."""
 
@@ -107,10 +89,10 @@ class ReplicatorHost(Protocol):
 
 
 class ClusterReplicator:
-    """Connects this node's projects to the replicated log. `replicate` runs on workers, `on_...` methods on the port's
-    thread. For `expects_more`, see ProposalBatcher."""
+    """Connects this node's projects to the replicated log. `propose` runs on workers, `on_...` methods on the port's
+    thread."""
 
-    def __init__(self, port: RaftPort, host: ReplicatorHost, expects_more: Callable[[], bool] = lambda: False) -> None:
+    def __init__(self, port: RaftPort, host: ReplicatorHost) -> None:
         self.port = port
         self.host = host
         self.role = NO_LEADER
@@ -119,12 +101,12 @@ class ClusterReplicator:
         self._delivering = 0
         #: All records up to this index are in synced files.
         self.synced_index = 0
-        self.batcher = ProposalBatcher(port, expects_more)
+        self.batcher = ProposalBatcher(port)
         self._apply_queues: dict[str, ApplyQueue] = {}
         self._lock = threading.Lock()
         self._capacity = threading.Condition()
         self._bytes = 0
-        self._stopped = False
+        self.stopped = False
         self._tags = itertools.count(1)
         self._tag_prefix = secrets.token_bytes(8)
 
@@ -155,7 +137,7 @@ class ClusterReplicator:
 
     def stop(self) -> None:
         """Stop the port. Pending entries end as `unknown`. Blocks."""
-        self._stopped = True
+        self.stopped = True
         with self._capacity:
             self._capacity.notify_all()
         self.port.stop()
@@ -173,15 +155,16 @@ class ClusterReplicator:
         with self._lock:
             return list(self._apply_queues.values())
 
-    def replicate(
-        self, log: ReplicatedLog[RecordT, EntryT], records: Sequence[RecordT], entry: EntryT
-    ) -> Generator[DeliveryWait, None, ReplicationResult]:
-        """Propose an entry and append it to the log once it is committed. Errors of the log propagate.
+    def expecting_entry(self) -> AbstractContextManager[None]:
+        return self.batcher.expecting_entry()
 
-        Returns `superseded` if another entry was committed first; that entry is now in the apply queue.
-        """
+    def propose(
+        self, log: ReplicatedLog[RecordT, EntryT], records: Sequence[RecordT], entry: EntryT
+    ) -> PendingReplication:
+        """Propose an entry. It ends as `superseded` if another entry was committed first; that entry is then in the
+        apply queue."""
         if not self.role.leader:
-            return "not_leader"
+            return LocalReplication(lambda: "not_leader")
         apply_queue = self.apply_queue(log.project)
         digest = log.position.digest
         proposals: list[PendingProposal] = []
@@ -195,40 +178,17 @@ class ClusterReplicator:
             )  # fmt: skip
             proposals.append(PendingProposal(item, apply_queue.wake_waiter))
         self.batcher.add(proposals)
-        try:
-            for index, proposal in enumerate(proposals):
-                result = yield from self._wait_until_delivered(apply_queue, log, proposal)
-                if result != "committed":
-                    return result
-                log.append(records[index : index + 1], entry if index == len(records) - 1 else None)
-                apply_queue.pop()
-        except apsw.FullError:  # the entry is committed; here it stays queued until there is space
-            logger.error("project %s: the disk is full; an entry waits until there is space", log.project)
-            return "unknown"
-        finally:
-            apply_queue.stop_waiting()
-        return "committed"
+        return EntryReplication(self, apply_queue, log, list(zip(records, proposals, strict=True)), entry)
 
-    def confirm_leadership(
-        self, log: ReplicatedLog[RecordT, EntryT]
-    ) -> Generator[BarrierWait, None, ReplicationResult]:
+    def confirm_leadership(self, log: ReplicatedLog[RecordT, EntryT]) -> PendingReplication:
         """Confirm that a log has everything the cluster acknowledged for its project before this call, so that its rows
         and mutation ids can be used for an answer (Raft section 8; dissertation sections 6.3 and 6.4).
 
-        Returns `superseded` if other entries are still in the apply queue.
+        It ends as `superseded` if other entries are still in the apply queue.
         """
         if not self.role.leader:
-            return "not_leader"
-        barrier = self.port.read_barrier(strict=False)
-        deadline = time.monotonic() + PROPOSAL_SECONDS
-        while not barrier.done():
-            remaining = deadline - time.monotonic()
-            if remaining <= 0 or self._stopped:
-                return "not_leader"
-            yield BarrierWait(barrier, remaining)
-        if barrier.exception() is not None:
-            return "not_leader"
-        return "committed" if self.apply_queue(log.project).first() is None else "superseded"
+            return LocalReplication(lambda: "not_leader")
+        return LeadershipCheck(self, self.apply_queue(log.project), self.port.read_barrier(strict=False))
 
     def on_record(self, index: int, term: int, payload: bytes) -> None:
         """Port's thread. An unreadable record raises and so stops the node."""
@@ -240,7 +200,7 @@ class ClusterReplicator:
             self.put(self.apply_queue(item.project), index, item)
         self.delivered = index
         with self._capacity:
-            while self._bytes > MAX_BYTES and not self._stopped:
+            while self._bytes > MAX_BYTES and not self.stopped:
                 self._capacity.wait(1.0)
 
     def put(self, apply_queue: ApplyQueue, index: int, item: ProposedEntry, fetched: bool = False) -> None:
@@ -271,34 +231,111 @@ class ClusterReplicator:
             apply_queue.wake_waiter()
         self.host.on_failure(why)
 
-    def _wait_until_delivered(
-        self, apply_queue: ApplyQueue, log: ReplicatedLog[RecordT, EntryT], proposal: PendingProposal
-    ) -> Generator[DeliveryWait, None, ReplicationResult]:
-        """Wait until a proposal is first in its queue, dropping superseded entries before it."""
-        deadline = time.monotonic() + PROPOSAL_SECONDS
-        while True:
-            first = apply_queue.first()
-            if first is None:
-                if proposal.status == "not_leader":
-                    return "not_leader"
-                remaining = deadline - time.monotonic()
-                if proposal.status == "unknown" or remaining <= 0 or self._stopped:
-                    return "unknown"
-                if proposal.status == "committed" and apply_queue.first() is None:  # the project was deleted meanwhile
-                    return "unknown"
-                yield DeliveryWait(
-                    apply_queue, remaining, lambda: proposal.status in ("open", "committed") and not self._stopped
-                )
-            elif first.item.fits(log.position):
-                return "committed" if first.item.tag == proposal.item.tag else "superseded"
-            else:
-                apply_queue.pop()
-                if first.item.tag == proposal.item.tag:
-                    return "superseded"
-
     def release(self, size: int) -> None:
         """Note that this many bytes have left an apply queue. Any thread."""
         with self._capacity:
             self._bytes -= size
             if self._bytes <= MAX_BYTES:
                 self._capacity.notify_all()
+
+
+class ClusterWait(ABC):
+    """Waits for the cluster, for at most PROPOSAL_SECONDS."""
+
+    def __init__(self, cluster: ClusterReplicator, apply_queue: ApplyQueue) -> None:
+        self._cluster = cluster
+        self._apply_queue = apply_queue
+        self._deadline = time.monotonic() + PROPOSAL_SECONDS
+
+    async def wait(self) -> None:
+        loop = asyncio.get_running_loop()
+        ready = asyncio.Event()
+        timer = loop.call_later(self._deadline - time.monotonic(), ready.set)
+        try:
+            self._when_ready(lambda: loop.call_soon_threadsafe(ready.set))
+            await ready.wait()
+        finally:
+            timer.cancel()
+            self._apply_queue.stop_waiting()
+
+    def block(self) -> None:
+        ready = threading.Event()
+        self._when_ready(ready.set)
+        ready.wait(self._deadline - time.monotonic())
+        self._apply_queue.stop_waiting()
+
+    @property
+    def _has_expired(self) -> bool:
+        return self._cluster.stopped or time.monotonic() >= self._deadline
+
+    @abstractmethod
+    def _when_ready(self, proceed: Callable[[], object]) -> None:
+        """Call `proceed` once, on any thread, when `advance` has something to do."""
+
+
+class EntryReplication(ClusterWait, Generic[RecordT, EntryT]):
+    """Moves the records of a proposed entry from the apply queue to the log as they arrive. A large entry does not fit
+    into the queue at once."""
+
+    def __init__(
+        self,
+        cluster: ClusterReplicator,
+        apply_queue: ApplyQueue,
+        log: ReplicatedLog[RecordT, EntryT],
+        records: Sequence[tuple[RecordT, PendingProposal]],
+        entry: EntryT,
+    ) -> None:
+        super().__init__(cluster, apply_queue)
+        self._log = log
+        self._unwritten = deque(records)
+        self._entry = entry
+
+    def advance(self) -> ReplicationResult | None:
+        while self._unwritten:
+            record, proposal = self._unwritten[0]
+            status = proposal.status  # read first: a record is in the queue before it is reported as committed
+            first = self._apply_queue.peek()
+            if first is None:
+                if status == "not_leader":
+                    return "not_leader"
+                # Committed but not in the queue: the project was deleted meanwhile.
+                return None if status == "open" and not self._has_expired else "unknown"
+            is_own = first.tag == proposal.item.tag
+            if not first.fits(self._log.position):
+                self._apply_queue.pop()
+                if is_own:
+                    return "superseded"
+                continue
+            if not is_own:
+                return "superseded"
+            try:
+                self._log.append((record,), self._entry if len(self._unwritten) == 1 else None)
+            except apsw.FullError:  # the entry is committed; here it stays queued until there is space
+                logger.error("project %s: the disk is full; an entry waits until there is space", self._log.project)
+                return "unknown"
+            self._apply_queue.pop()
+            self._unwritten.popleft()
+            self._deadline = time.monotonic() + PROPOSAL_SECONDS
+        return "committed"
+
+    def _when_ready(self, proceed: Callable[[], object]) -> None:
+        _, proposal = self._unwritten[0]
+        self._apply_queue.when_delivered(proceed, lambda: proposal.status == "open" and not self._cluster.stopped)
+
+
+class LeadershipCheck(ClusterWait):
+    """Waits for a read barrier."""
+
+    def __init__(self, cluster: ClusterReplicator, apply_queue: ApplyQueue, barrier: Future[int]) -> None:
+        super().__init__(cluster, apply_queue)
+        self._barrier = barrier
+
+    def advance(self) -> ReplicationResult | None:
+        if not self._barrier.done():
+            return "not_leader" if self._has_expired else None
+        if self._barrier.exception() is not None:
+            return "not_leader"
+        return "committed" if self._apply_queue.first() is None else "superseded"
+
+    def _when_ready(self, proceed: Callable[[], object]) -> None:
+        self._barrier.add_done_callback(lambda _: proceed())

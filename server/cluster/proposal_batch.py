@@ -6,10 +6,13 @@ of 100,000 rows does not delay the writes of other projects.
 
 from __future__ import annotations
 
+import asyncio
 import threading
+import time
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
+from contextlib import contextmanager
 from functools import partial
 from typing import Literal
 
@@ -24,6 +27,8 @@ TARGET_BYTES = 256 << 10
 MAX_IN_FLIGHT = 4
 #: Maximum parts of large entries in flight. The second one is sent while the first is being synced.
 MAX_PARTS_IN_FLIGHT = 2
+#: Seconds for which a record waits for the dry runs of other projects.
+GROUP_SECONDS = 0.02
 
 ProposalStatus = Literal["open", "committed", "not_leader", "unknown"]
 
@@ -42,17 +47,35 @@ class PendingProposal:
 class ProposalBatcher:
     """Groups proposals into records and proposes them. The records of one project keep their order. Any thread."""
 
-    def __init__(self, port: RaftPort, expects_more: Callable[[], bool] = lambda: False) -> None:
-        """`expects_more`: whether other callers are about to add entries and will call `send` afterwards."""
+    def __init__(self, port: RaftPort) -> None:
         self._port = port
-        self._expects_more = expects_more
         self._lock = threading.Lock()
         self._waiting: deque[PendingProposal] = deque()
         self._bytes = 0
         self._in_flight = 0
+        #: One token for each running dry run, and the time at which the oldest waiting entry stops waiting for them.
+        self._expected: set[object] = set()
+        self._due = 0.0
         #: The remaining parts of each large entry.
         self._large: deque[deque[PendingProposal]] = deque()
         self._parts_in_flight = 0
+
+    @contextmanager
+    def expecting_entry(self) -> Iterator[None]:
+        """Keep the next record open for an entry that is being prepared. Event loop's thread."""
+        token = object()
+
+        def stop_waiting() -> None:
+            self._expected.discard(token)
+            self._send_if_ready()
+
+        self._expected.add(token)
+        timer = asyncio.get_running_loop().call_later(GROUP_SECONDS, stop_waiting)
+        try:
+            yield
+        finally:
+            timer.cancel()
+            stop_waiting()
 
     def add(self, proposals: Sequence[PendingProposal]) -> None:
         """Propose the records of one entry."""
@@ -60,16 +83,18 @@ class ProposalBatcher:
             if _is_part(proposals[0]):
                 self._large.append(deque(proposals))
             else:
+                if not self._waiting:
+                    self._due = time.monotonic() + GROUP_SECONDS
                 self._waiting.extend(proposals)
                 self._bytes += sum(map(_size, proposals))
         self._send_if_ready()
 
     def _send_if_ready(self) -> None:
-        """Send now, unless more entries are about to arrive and there is space for them."""
-        if self._large or self._bytes >= TARGET_BYTES or not self._expects_more():
-            self.send()
+        """Send now, unless more entries are about to arrive and there is space and time for them."""
+        if not self._expected or self._large or self._bytes >= TARGET_BYTES or time.monotonic() >= self._due:
+            self._send()
 
-    def send(self) -> None:
+    def _send(self) -> None:
         """Propose waiting entries, up to the in-flight limits."""
         while True:
             with self._lock:

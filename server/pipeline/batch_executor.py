@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import Future
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import closing, suppress
 from typing import Any
 
 import msgspec
 
 from ..budget import Reservation
-from ..errors import BatchTooLarge, Rejected
+from ..errors import Rejected
 from ..model import (
     Commit,
     CommitKind,
@@ -39,7 +38,6 @@ from ..sync.project_log import ProjectLog, read_commits
 from ..sync.recent_changes import RecentChanges
 from ..sync.server_functions import ServerFunction
 from .isolated_dry_run import Touched
-from .steps import Steps, wait_for
 
 #: Copies of its changes that exist while a commit is encoded, logged and applied.
 COMMIT_COPIES = 7
@@ -57,8 +55,8 @@ UNKNOWN_CONTRACT = Rejection(
 #: Given an older contract document, the current one and the changes in between, returns a function that translates
 #: edits made under the older contract.
 Translations = Callable[[dict[str, Any], Contract, Sequence[ContractChange]], Callable[[Edit], Edit]]
-#: Starts `IsolatedDryRun.run` in a query process. Any thread.
-Isolate = Callable[[Contract, Sequence[Mutation], set[Touched]], Future[list[ExecutionResult]]]
+#: Calls `IsolatedDryRun.run` in a query process.
+Isolate = Callable[[Contract, Sequence[Mutation], set[Touched]], Awaitable[list[ExecutionResult]]]
 
 
 class BatchExecutor:
@@ -105,22 +103,38 @@ class BatchExecutor:
             self._dry_run.close()
             self._dry_run = None
 
-    def dry_run(
-        self, mutations: Sequence[Mutation], isolate: Isolate | None, memory: Reservation | None
-    ) -> Steps[tuple[PreparedEntry, list[Outcome]]]:
-        """Run the mutations, roll them back, and build the log entry that holds their commits and outcomes. SQL and
-        stored triggers run through `isolate`; without it, on this thread. Reserves `memory` for the entry. Raises
-        BatchTooLarge, Unavailable."""
+    def translate(self, mutations: Sequence[Mutation]) -> list[Mutation]:
+        """Translate the edits that were made under older contracts. Call it before each dry run."""
         assert self.contract is not None, "set_contract() comes first"
         self.recent.trim()
-        mutations = [self._translated(mutation, self.contract) for mutation in mutations]
+        return [self._translated(mutation, self.contract) for mutation in mutations]
+
+    def dry_run(self, mutations: Sequence[Mutation]) -> list[ExecutionResult]:
+        """Run the mutations on this thread and roll them back. Raises BatchTooLarge."""
+        if not mutations:
+            return []
         body = mutations[0].body
-        if isinstance(body, PreparedChanges):
-            results = [self._prepared_result(body)]
-        elif isolate is not None and _runs_foreign_sql(mutations, self.contract):
-            results = yield from self._run_isolated(mutations, self.contract, isolate)
-        else:
-            results = self.dry_runner.run(mutations)
+        return [self._prepared_result(body)] if isinstance(body, PreparedChanges) else self.dry_runner.run(mutations)
+
+    def touched_rows(self, mutations: Sequence[Mutation]) -> set[Touched]:
+        """The `since` preconditions that the log violates. A query process cannot look them up itself."""
+        assert self.contract is not None, "set_contract() comes first"
+        tables = self.contract.tables
+        touched: set[Touched] = set()
+        for expectation in (each for one in mutations if isinstance(one.body, Edit) for each in one.body.expect):
+            if expectation.kind == "since" and (table := tables.get(expectation.table)) is not None:
+                with suppress(Rejected):  # the dry run reports an invalid key
+                    row = table.name, table.rules.store_key(expectation.key), expectation.version
+                    if self._touched_since(*row):
+                        touched.add(row)
+        return touched
+
+    def prepare_batch(
+        self, mutations: Sequence[Mutation], results: Sequence[ExecutionResult], memory: Reservation | None
+    ) -> tuple[PreparedEntry, list[Outcome]]:
+        """Build the log entry that holds the commits and outcomes of a dry run. Reserves `memory` for it. Raises
+        Unavailable."""
+        assert self.contract is not None, "set_contract() comes first"
         if memory is not None:
             memory.add(COMMIT_COPIES * sum([result.size for result in results]))
         at = now()
@@ -157,23 +171,6 @@ class BatchExecutor:
             stored = cut_long_values(entry, commits, contract, self.log.find_piece)
             entry = msgspec.structs.replace(entry, pieces=stored.pieces)
         return PreparedEntry(entry, tuple(encode(stored)), tuple(commits))
-
-    def _run_isolated(
-        self, mutations: Sequence[Mutation], contract: Contract, isolate: Isolate
-    ) -> Steps[list[ExecutionResult]]:
-        touched: set[Touched] = set()
-        for expectation in (each for one in mutations if isinstance(one.body, Edit) for each in one.body.expect):
-            if expectation.kind == "since" and (table := contract.tables.get(expectation.table)) is not None:
-                with suppress(Rejected):  # the dry run reports an invalid key
-                    row = table.name, table.rules.store_key(expectation.key), expectation.version
-                    if self._touched_since(*row):
-                        touched.add(row)
-        try:
-            return (yield from wait_for(isolate(contract, mutations, touched)))
-        except Rejected as rejected:  # at a limit of the process, which cannot tell whose fault it is
-            if len(mutations) > 1:
-                raise BatchTooLarge from None
-            return [ExecutionResult(rejection=rejected.rejection())]
 
     def _translated(self, mutation: Mutation, contract: Contract) -> Mutation:
         """Translate an edit made under an older contract, if that is known. Only then does `contract` stay set."""
@@ -237,10 +234,11 @@ def _types(contract: Contract) -> wire_format.Types:
     return {name: table.types for name, table in contract.tables.items()}
 
 
-def _runs_foreign_sql(mutations: Sequence[Mutation], contract: Contract) -> bool:
-    """Server functions are code of this process. The write queue gives them batches of their own."""
+def runs_foreign_sql(mutations: Sequence[Mutation], contract: Contract) -> bool:
+    """Whether the dry run needs a query process, for SQL from clients or for stored triggers. Server functions are
+    code of this process; the write queue gives them batches of their own."""
     bodies = [mutation.body for mutation in mutations]
-    if any(isinstance(body, FunctionCall) for body in bodies):
+    if any(isinstance(body, FunctionCall | PreparedChanges) for body in bodies):
         return False
     return bool(contract.triggers) or any(isinstance(body, Sql) and body.statements for body in bodies)
 

@@ -3,27 +3,29 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import AbstractContextManager
 from typing import Any, Protocol
 
-from ..cluster.single_node import ReplicationResult
+from ..cluster.single_node import PendingReplication
 from ..sync.log_entry import LogEntry, LogRecord
 from ..sync.project_log import LogPosition, ProjectLog
-from .steps import Steps
 
 
 class Replicator(Protocol):
-    """Makes entries durable and ordered. Called on a worker thread; raises the errors of the log.
+    """Makes entries durable and ordered. No method waits; they run on a worker thread unless stated otherwise.
 
     The result `superseded` means that another entry came first. In a cluster, that entry is in the inbox.
     """
 
-    def replicate(
-        self, log: ProjectLog, records: Sequence[LogRecord], entry: LogEntry
-    ) -> ReplicationResult | Steps[ReplicationResult]:
-        """Return the result, or steps that end with it if replication has to wait."""
+    def expecting_entry(self) -> AbstractContextManager[None]:
+        """Surrounds a dry run, so that entries of other projects can wait briefly and be replicated together with its
+        entry. Event loop's thread."""
 
-    def confirm_leadership(self, log: ProjectLog) -> ReplicationResult | Steps[ReplicationResult]:
-        """Return `committed` if this log has every entry that was acknowledged before the call."""
+    def propose(self, log: ProjectLog, records: Sequence[LogRecord], entry: LogEntry) -> PendingReplication:
+        """Start to replicate the next entry of a log."""
+
+    def confirm_leadership(self, log: ProjectLog) -> PendingReplication:
+        """Ends as `committed` if this log has every entry that was acknowledged before the call."""
 
 
 class DeliveredRecord(Protocol):

@@ -1,36 +1,45 @@
 """The write path of one open project: admit, dry-run, replicate, apply.
 
-`WritePipeline.steps` is the main path; read it first. `Project` decides when a batch runs and publishes its commits.
+`WritePipeline.run` is the main path; read it first. `Project` decides when a batch runs and publishes its commits.
 Everything in between happens here, on one worker thread at a time.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from typing import Any, NamedTuple, Protocol, TypeVar
 
 import apsw
 from msgspec import Struct
 
 from ..budget import Reservation
-from ..cluster.single_node import ReplicationResult
+from ..cluster.single_node import PendingReplication, ReplicationResult
 from ..errors import DiskFull, MutationOutcomeUnknown, NotLeading, NotProcessed, Rejected, Unavailable, is_damage
 from ..model import Base, Commit, EncodedCommit, MergeSource, Mutation, NamedVersion, Outcome
 from ..schema.contract import Contract
 from ..storage.project_databases import ProjectDatabases
 from ..sync import wire_format
 from ..sync.apply_changes import describe_file_error
+from ..sync.dry_run import ExecutionResult
 from ..sync.log_entry import LogEntry, LogRecord, PreparedEntry, encode
 from ..sync.mutation_ids import MutationIds
 from ..sync.open_transaction import OpenTransaction, WriteConflict
 from ..sync.project_log import LogPosition, ProjectLog, with_digest
 from ..sync.server_functions import ServerFunction
-from .batch_executor import BatchExecutor, Isolate, Translations, now
+from .batch_executor import BatchExecutor, Isolate, Translations, now, runs_foreign_sql
 from .interfaces import Inbox, Replicator
+from .isolated_dry_run import Touched
 from .project_files import ProjectFiles
 from .replica_applier import Delivered, ReplicaApplier
 from .schema_change import SchemaChange, try_steps
-from .steps import Steps, run_to_end
+
+T = TypeVar("T")
+
+
+class InThread(Protocol):
+    """Runs a function on a worker thread, and does not return or raise before the function has."""
+
+    def __call__(self, function: Callable[..., T], /, *args: object) -> Awaitable[T]: ...
 
 
 class BatchResult(Struct, frozen=True):
@@ -46,6 +55,22 @@ class BatchResult(Struct, frozen=True):
     omitted: int = 0
 
 
+class AdmittedBatch(NamedTuple):
+    """The known answers of a batch, and the mutations that have None there, translated to the current contract."""
+
+    answers: list[Outcome | NotProcessed | None]
+    mutations: list[Mutation]
+
+
+class ProposedBatch(NamedTuple):
+    """A batch that is being replicated. Its answers are valid once it is committed. `prepared` is None if all of them
+    were known."""
+
+    answers: Sequence[Outcome | NotProcessed]
+    prepared: PreparedEntry | None
+    replication: PendingReplication
+
+
 class Superseded(NotProcessed):
     """Another entry took this place in the log. Apply it, then try again."""
 
@@ -56,7 +81,8 @@ class Superseded(NotProcessed):
 
 
 class WritePipeline:
-    """Runs all writes of one open project, in order. Use it from one worker thread at a time; it has no locks."""
+    """Runs all writes of one open project, in order. It has no locks: make one call at a time. Await `run` on the
+    event loop, and call the other methods on a worker thread."""
 
     def __init__(
         self,
@@ -107,54 +133,53 @@ class WritePipeline:
         """Validate mutations against this contract from now on."""
         self._executor.set_contract(contract)
 
-    def run(self, batch: Sequence[Mutation], memory: Reservation | None = None) -> BatchResult:
-        """Run `steps` to the end on this thread."""
-        return run_to_end(self.steps(batch, None, memory))
-
-    def steps(
-        self, batch: Sequence[Mutation], isolate: Isolate | None = None, memory: Reservation | None = None
-    ) -> Steps[BatchResult]:
+    async def run(
+        self,
+        batch: Sequence[Mutation],
+        in_thread: InThread,
+        isolate: Isolate | None = None,
+        memory: Reservation | None = None,
+    ) -> BatchResult:
         """Take a batch through the whole write path. `isolate` runs SQL from clients in another process. The caller
         releases `memory`, which is reserved for the commits.
 
-        Raises apsw errors if a file is broken; the caller must then close the project.
+        Raises apsw errors if a file is broken. The caller must close the project then, and also after cancelling this.
         """
         delivered = Delivered()
         try:
             while True:
-                self._replica.catch_up(delivered)  # apply entries that the cluster ordered before this batch
-                answers, pending = self._admit(batch)  # a retried mutation keeps its first answer
-                if not batch:
-                    break
-                if not pending:
-                    result = yield from self._confirm_leadership()  # confirm that the known answers are still valid
+                if self.has_unapplied:  # entries that the cluster ordered before this batch
+                    await in_thread(self._replica.catch_up, delivered)
+
+                # Admit, dry-run and propose. These share a call, because each switch of threads costs time.
+                if isolate is not None and runs_foreign_sql(batch, self._contract):
+                    proposed = await self._dry_run_isolated(batch, in_thread, isolate, memory)
                 else:
-                    self._files.update_data()
-                    prepared, outcomes = yield from self._dry_run(list(pending.values()), isolate, memory)
-                    result = yield from self._replicate(prepared)  # durable and ordered when this returns
+                    with self._replicator.expecting_entry():
+                        proposed = await in_thread(self._dry_run, batch, memory)
+
+                # Replicate, then log and apply. A large entry arrives in several parts.
+                result = None
+                while result is None:
+                    await proposed.replication.wait()
+                    result = await in_thread(self._apply, proposed, delivered)
+
                 if result == "committed":
-                    if pending:
-                        self._ids.mark_logged()
-                        self._files.apply(prepared)  # the same code as on followers and in recovery
-                        for index, outcome in zip(pending, outcomes, strict=True):
-                            answers[index] = outcome
-                        delivered.add(with_digest(prepared.entry.commits, self._log.position.digest))
-                    break
+                    return _result(proposed.answers, delivered)
                 self._ids.clear_cache()
                 if result != "superseded":  # known answers are void too: this log may be out of date
-                    answers = [_error_for(result)] * len(batch)
-                    break
+                    return _result([_error_for(result)] * len(batch), delivered)
         except (apsw.FullError, Unavailable) as problem:  # nothing of the batch was logged
-            self._ids.clear_cache()
-            full = problem if isinstance(problem, Unavailable) else DiskFull()
-            if not delivered.commits:
-                raise full from None
-            answers = [full] * len(batch)
-        return BatchResult(tuple(answers), tuple(delivered.commits), delivered.contract, delivered.omitted)  # type: ignore[arg-type]
+            return self._give_up(batch, delivered, problem)
 
     def catch_up(self) -> BatchResult:
         """Apply the entries that the cluster has delivered. Raises Unavailable if none could be applied."""
-        return self.run(())
+        delivered = Delivered()
+        try:
+            self._replica.catch_up(delivered)
+        except (apsw.FullError, Unavailable) as problem:
+            return self._give_up((), delivered, problem)
+        return _result((), delivered)
 
     def begin_transaction(self, base: int | None) -> tuple[OpenTransaction | WriteConflict | DiskFull, BatchResult]:
         """Begin an interactive transaction that writes. Nothing else may run here until it ends.
@@ -274,39 +299,110 @@ class WritePipeline:
     def close(self) -> None:
         self._files.close()
 
-    def _admit(self, batch: Sequence[Mutation]) -> tuple[list[Outcome | NotProcessed | None], dict[int, Mutation]]:
-        """Return the known answers of retried mutations, and the new mutations by their index in the batch."""
-        answers: list[Outcome | NotProcessed | None] = []
-        pending: dict[int, Mutation] = {}
-        for index, mutation in enumerate(batch):
-            answer: Outcome | NotProcessed | None
-            try:
-                answer = self._ids.admit(mutation)
-            except NotProcessed as problem:
-                answer = problem
-            except Rejected as rejected:
-                answer = Outcome("rejected", self._log.position.version, rejected.rejection())
-            if answer is None:
-                pending[index] = mutation
-            answers.append(answer)
-        return answers, pending
+    @property
+    def _contract(self) -> Contract:
+        assert self._executor.contract is not None, "set_contract() comes first"
+        return self._executor.contract
 
-    def _dry_run(
-        self, mutations: Sequence[Mutation], isolate: Isolate | None, memory: Reservation | None
-    ) -> Steps[tuple[PreparedEntry, list[Outcome]]]:
-        """Dry-run the mutations. If data.db turns out to be damaged, rebuild it and try once more."""
+    def _dry_run(self, batch: Sequence[Mutation], memory: Reservation | None) -> ProposedBatch:
+        """Admit a batch, dry-run it on this thread and propose its entry."""
+        admitted = self._admit(batch)
+        results = self._repairing_data(self._executor.dry_run, admitted.mutations)
+        return self._propose_batch(admitted, results, memory)
+
+    async def _dry_run_isolated(
+        self, batch: Sequence[Mutation], in_thread: InThread, isolate: Isolate, memory: Reservation | None
+    ) -> ProposedBatch:
+        """Like `_dry_run`, but in a query process. No thread waits for it."""
+
+        def admit() -> tuple[AdmittedBatch, set[Touched]]:
+            admitted = self._admit(batch)
+            return admitted, self._executor.touched_rows(admitted.mutations)
+
+        admitted, touched = await in_thread(admit)
         try:
-            return (yield from self._executor.dry_run(mutations, isolate, memory))
+            results = await isolate(self._contract, admitted.mutations, touched) if admitted.mutations else []
         except apsw.Error as problem:
-            if not is_damage(problem):
-                raise
-            self._files.rebuild(describe_file_error(problem))
-            return (yield from self._executor.dry_run(mutations, isolate, memory))
+            await in_thread(self._repair_data, problem)
+            results = await isolate(self._contract, admitted.mutations, touched)
+        return await in_thread(self._propose_batch, admitted, results, memory)
+
+    def _admit(self, batch: Sequence[Mutation]) -> AdmittedBatch:
+        """A retried mutation keeps its first answer. If there are new ones, get data.db ready for their dry run."""
+        answers: list[Outcome | NotProcessed | None] = []
+        for mutation in batch:
+            try:
+                answers.append(self._ids.admit(mutation))
+            except NotProcessed as problem:
+                answers.append(problem)
+            except Rejected as rejected:
+                answers.append(Outcome("rejected", self._log.position.version, rejected.rejection()))
+        new = [mutation for mutation, answer in zip(batch, answers, strict=True) if answer is None]
+        if new:
+            self._files.update_data()
+        return AdmittedBatch(answers, self._repairing_data(self._executor.translate, new))
+
+    def _propose_batch(
+        self, admitted: AdmittedBatch, results: Sequence[ExecutionResult], memory: Reservation | None
+    ) -> ProposedBatch:
+        """Propose the results of a dry run. Without any, only confirm that the known answers are still valid."""
+        if admitted.mutations:
+            prepared, outcomes = self._executor.prepare_batch(admitted.mutations, results, memory)
+            replication = self._propose(prepared)
+        else:
+            prepared = None
+            outcomes = []
+            replication = self._replicator.confirm_leadership(self._log)
+        new = iter(outcomes)
+        answers = [next(new) if answer is None else answer for answer in admitted.answers]
+        return ProposedBatch(answers, prepared, replication)
+
+    def _propose(self, prepared: PreparedEntry) -> PendingReplication:
+        """Propose an entry. If it has neither commits nor outcomes, only confirm that the log is current."""
+        entry = prepared.entry
+        if entry.kind == "commits" and not entry.commits and not entry.outcomes:
+            return self._replicator.confirm_leadership(self._log)
+        if self._inbox is not None:
+            self._inbox.rows = b"" if self._files.lagging else self._files.rows
+            self._files.record_digests()
+        return self._replicator.propose(self._log, prepared.records, entry)
+
+    def _apply(self, proposed: ProposedBatch, delivered: Delivered) -> ReplicationResult | None:
+        """Log what has been committed, and apply the entry once it is complete. It is durable and ordered by then."""
+        result = proposed.replication.advance()
+        if result == "committed" and proposed.prepared is not None:
+            self._ids.mark_logged()
+            self._files.apply(proposed.prepared)  # the same code as on followers and in recovery
+            delivered.add(with_digest(proposed.prepared.entry.commits, self._log.position.digest))
+        return result
+
+    def _give_up(self, batch: Sequence[Mutation], delivered: Delivered, problem: Exception) -> BatchResult:
+        """Raises Unavailable, unless there are delivered commits to publish."""
+        self._ids.clear_cache()
+        unavailable = problem if isinstance(problem, Unavailable) else DiskFull()
+        if not delivered.commits:
+            raise unavailable from None
+        return _result([unavailable] * len(batch), delivered)
+
+    def _repairing_data(self, function: Callable[[Sequence[Mutation]], T], mutations: Sequence[Mutation]) -> T:
+        """If data.db turns out to be damaged, rebuild it and call the function once more."""
+        try:
+            return function(mutations)
+        except apsw.Error as problem:
+            self._repair_data(problem)
+            return function(mutations)
+
+    def _repair_data(self, problem: apsw.Error) -> None:
+        if not is_damage(problem):
+            raise problem
+        self._files.rebuild(describe_file_error(problem))
 
     def _commit(self, prepared: PreparedEntry, superseded: type[NotProcessed] = NotLeading) -> None:
-        """Replicate a single entry outside a batch. Raises the reason if it was not committed."""
+        """Replicate a single entry outside a batch, on this thread. Raises the reason if it was not committed."""
+        replication = self._propose(prepared)
         try:
-            result = run_to_end(self._replicate(prepared))
+            while (result := replication.advance()) is None:
+                replication.block()
         except apsw.FullError:
             raise DiskFull from None
         if result == "superseded":
@@ -314,20 +410,9 @@ class WritePipeline:
         if result != "committed":
             raise _error_for(result)
 
-    def _replicate(self, prepared: PreparedEntry) -> Steps[ReplicationResult]:
-        """Replicate an entry. If it has neither commits nor outcomes, only confirm that the log is current."""
-        entry = prepared.entry
-        if entry.kind == "commits" and not entry.commits and not entry.outcomes:
-            return (yield from self._confirm_leadership())
-        if self._inbox is not None:
-            self._inbox.rows = b"" if self._files.lagging else self._files.rows
-            self._files.record_digests()
-        result = self._replicator.replicate(self._log, prepared.records, entry)
-        return result if isinstance(result, str) else (yield from result)
 
-    def _confirm_leadership(self) -> Steps[ReplicationResult]:
-        result = self._replicator.confirm_leadership(self._log)
-        return result if isinstance(result, str) else (yield from result)
+def _result(answers: Sequence[Outcome | NotProcessed], delivered: Delivered) -> BatchResult:
+    return BatchResult(tuple(answers), tuple(delivered.commits), delivered.contract, delivered.omitted)
 
 
 def _error_for(result: ReplicationResult) -> NotProcessed:

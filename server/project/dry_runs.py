@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Sequence
-from concurrent.futures import Future
 from typing import Any
 
+from ..errors import BatchTooLarge, Rejected
 from ..model import Mutation, Sql, Statement
 from ..pipeline.isolated_dry_run import IsolatedDryRun, Touched
 from ..schema.contract import Contract
@@ -28,14 +27,21 @@ class DryRuns:
         self._databases = databases
         self._queries = queries
 
-    def start_batch(
-        self, loop: asyncio.AbstractEventLoop, contract: Contract, mutations: Sequence[Mutation], touched: set[Touched]
-    ) -> Future[list[ExecutionResult]]:
-        """Start the dry run of a batch, which gets the time of one mutation. Any thread."""
+    async def run_batch(
+        self, contract: Contract, mutations: Sequence[Mutation], touched: set[Touched]
+    ) -> list[ExecutionResult]:
+        """Dry-run a batch, which gets the time of one mutation. Raises BatchTooLarge."""
         statements = [each for one in mutations if isinstance(one.body, Sql) for each in one.body.statements]
         arguments = sql_guard.WRITE_SECONDS, mutations, touched
-        running = self.run(contract, "", IsolatedDryRun.run, *arguments, statements=statements)
-        return asyncio.run_coroutine_threadsafe(running, loop)
+        try:
+            results: list[ExecutionResult] = await self.run(
+                contract, "", IsolatedDryRun.run, *arguments, statements=statements
+            )
+        except Rejected as rejected:  # at a limit of the process, which cannot tell whose fault it is
+            if len(mutations) > 1:
+                raise BatchTooLarge from None
+            return [ExecutionResult(rejection=rejected.rejection())]
+        return results
 
     async def run(
         self, contract: Contract, session: str, method: Function, *arguments: Any, statements: Sequence[Statement] = ()

@@ -23,7 +23,6 @@ from ..cluster.forwarding import ForwardedError, Forwarding, WrongNode
 from ..cluster.node_links import NOT_AUTHENTICATED, NodeLinks, RemoteError, Unreachable
 from ..cluster.raft_port import RaftNotLeader, RaftPort, RaftRole
 from ..errors import MutationOutcomeUnknown, NotFound, NotLeading, NotProcessed, ShareliteError, Unavailable
-from ..project.worker_pool import WorkerPool
 from ..storage.files import Files
 from .base_files import BaseFiles
 from .catch_up import CatchUp
@@ -57,16 +56,14 @@ class ClusterNode:
         self,
         config: ClusterConfig,
         port: RaftPort,
-        batches: WorkerPool,
         links: NodeLinks,
         files: Files,
         data: Path,
         stop_server: Callable[[str], None],
         after_election: Callable[[Catalog], Awaitable[None]],
     ) -> None:
-        """`batches` runs the pipelines that propose entries. `after_election` is additional work for a new leader."""
-        cluster = ClusterReplicator(port, self, batches.has_waiting)
-        batches.on_pause.append(cluster.batcher.send)
+        """`after_election` is additional work for a new leader."""
+        cluster = ClusterReplicator(port, self)
         self._files = files
         self._data = data
         self.config = config

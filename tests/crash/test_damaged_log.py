@@ -25,7 +25,16 @@ from tests.crash.test_damaged_files import ALL, TEXT, project, rows_when_availab
 from tests.support.faulty_disk import FaultyFiles, Steps
 from tests.support.server_thread import ServerThread
 from tests.support.waiting import wait_for
-from tests.support.write_pipelines import PROJECT, Client, databases, insert, new_pipeline, reopen_pipeline, rows
+from tests.support.write_pipelines import (
+    PROJECT,
+    Client,
+    databases,
+    insert,
+    new_pipeline,
+    reopen_pipeline,
+    rows,
+    run_batch,
+)
 
 COUNT = "SELECT count(*) FROM note"
 
@@ -38,7 +47,7 @@ def write_notes(folder: Path, count: int, killed: Path | None = None, large: int
         texts = [f"text {n:03} " + "x" * (1_000_000 if n == large else 100) for n in range(count)]
         mutations = [ann.mutation(insert("note", f"n{n}", any=text)) for n, text in enumerate(texts)]
         for mutation in mutations:
-            pipeline.run([mutation])
+            run_batch(pipeline, [mutation])
         if killed is not None:
             copytree(folder, killed)
     return mutations
@@ -89,7 +98,7 @@ def test_only_the_damaged_entry_is_lost(tmp_path: Path, number: int, large: int)
     assert rebuild_log(databases(folder))
     assert lost_versions(folder, 21) == [number + 2]
     with closing(reopen_pipeline(folder)) as pipeline:
-        assert pipeline.run([mutations[number]]).answers == (Outcome("committed", number + 2),)
+        assert run_batch(pipeline, [mutations[number]]).answers == (Outcome("committed", number + 2),)
     assert_continues(folder, 20)
 
 
@@ -101,7 +110,7 @@ def test_a_damaged_log_with_intact_entries_loses_nothing(tmp_path: Path, name: s
     assert rebuild_log(databases(folder))
     assert lost_versions(folder, 21) == [] and not (folder / "history-lost").exists()
     with closing(reopen_pipeline(folder)) as pipeline:
-        assert pipeline.run(mutations[:1]).answers == (Outcome("committed", 2),)
+        assert run_batch(pipeline, mutations[:1]).answers == (Outcome("committed", 2),)
 
 
 def test_an_entry_that_is_wrong_in_a_sound_page_is_lost(tmp_path: Path) -> None:  # L212

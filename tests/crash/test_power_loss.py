@@ -24,6 +24,7 @@ from tests.support.write_pipelines import (
     reading,
     reopen_pipeline,
     row_digest,
+    run_batch,
     update,
 )
 from tests.support.write_pipelines import put as upsert
@@ -53,7 +54,7 @@ class Workload:
         for turn in range(30):
             client = rng.choice(clients)
             batch = [self._mutation(client, rng, turn == 20) for _ in range(rng.randint(1, 6))]
-            for mutation, answer in zip(batch, pipeline.run(batch).answers, strict=True):
+            for mutation, answer in zip(batch, run_batch(pipeline, batch).answers, strict=True):
                 assert isinstance(answer, Outcome)
                 self.acks.append(Ack(len(self.disk.steps), mutation, answer))
             if turn % 7 == 6:

@@ -29,7 +29,7 @@ from sharelite.sync.stored_tables import read_tables
 from tests.support.server_process import RunningServer
 from tests.support.server_thread import TIMEOUT
 from tests.support.sql_websocket import Rejection, SqlSocket, sql_socket
-from tests.support.write_pipelines import SCENE, new_pipeline, only_outcome, rows
+from tests.support.write_pipelines import SCENE, new_pipeline, only_outcome, rows, run_batch
 
 #: Statements with non-deterministic results, or with side effects inside SQLite.
 NONDETERMINISTIC = [
@@ -200,9 +200,9 @@ def test_a_commit_on_a_full_disk_has_no_effect_and_can_be_retried(tmp_path: Path
     mutation = Mutation("ann", held.finish(), MutationId("c" * 32, 1))
     replicator.full = True
     with pytest.raises(Unavailable, match="disk is full"):
-        pipeline.run([mutation])
+        run_batch(pipeline, [mutation])
     assert rows(tmp_path, "SELECT id FROM note") == []
-    assert only_outcome(pipeline.run([mutation])) == Outcome("committed", 2)
+    assert only_outcome(run_batch(pipeline, [mutation])) == Outcome("committed", 2)
     assert rows(tmp_path, "SELECT id FROM note") == [("a",)]
     pipeline.close()
 

@@ -11,12 +11,11 @@ import pytest
 
 from sharelite.cluster import proposal_batch
 from sharelite.model import Mutation, MutationId, Outcome
-from sharelite.pipeline.steps import run_to_end
 from sharelite.sync import log_entry as entries
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.pipeline_internals import PipelineInternals
 from tests.support.waiting import wait_for
-from tests.support.write_pipelines import PROJECT, Client, insert, put, row_digest, update
+from tests.support.write_pipelines import PROJECT, Client, insert, put, row_digest, run_batch, update
 from tests.unit.cluster.test_replicators import Nodes
 
 STEPS = 120
@@ -64,7 +63,7 @@ class Chaos:
         if loses:
             self.memory.hold()
             deposing.start()
-        (answer,) = run_to_end(self.body.pipelines[self.leader].steps([mutation])).answers
+        (answer,) = run_batch(self.body.pipelines[self.leader], [mutation]).answers
         if loses:
             deposing.join()
             self.follow(successor)

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any
 
 from sharelite.project.query_process import Function, Queries, Source
-from sharelite.project.worker_pool import BATCH_THREADS, Workers
+from sharelite.project.worker_pool import MAX_BATCHES, Workers
 from sharelite.sql.reads import OnRows
 from sharelite.storage.snapshots.chunk_store import ChunkStore
 from sharelite.storage.snapshots.chunk_worker import Unfinished
@@ -18,7 +18,7 @@ from sharelite.storage.snapshots.wal_overlay import WalOverlay
 from sharelite.worker_process import CANCEL, CONTINUE, Request
 
 
-def workers_on(pool: Executor, batches: int = BATCH_THREADS) -> Workers:
+def workers_on(pool: Executor, batches: int = MAX_BATCHES) -> Workers:
     """Workers that use one pool for everything."""
     return Workers.create(pool, pool, QueryThreads(pool), batches)
 

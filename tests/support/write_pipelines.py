@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import itertools
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from sharelite.cluster.single_node import SingleNode
 from sharelite.model import (
@@ -36,6 +38,8 @@ from sharelite.sync import digests, stored_tables, wire_format
 from sharelite.sync.server_functions import Function, ServerFunction
 from tests.support.in_process_workers import InProcessChunkMaker
 from tests.support.pipeline_internals import PipelineInternals
+
+T = TypeVar("T")
 
 PROJECT = "a" * 32
 EPOCH = "e" * 32
@@ -103,13 +107,23 @@ class Client:
         return Mutation(self.user, body, name, body_hash=repr(operations).encode()[-16:])
 
     def do(self, *operations: Operation, **more: Any) -> Outcome:
-        return only_outcome(self.pipeline.run([self.mutation(*operations, **more)]))
+        return only_outcome(run_batch(self.pipeline, [self.mutation(*operations, **more)]))
 
     def sql(self, text: str, *params: Any) -> Outcome:
-        return only_outcome(self.pipeline.run([Mutation(self.user, Sql((Statement(text, params),)))]))
+        return only_outcome(run_batch(self.pipeline, [Mutation(self.user, Sql((Statement(text, params),)))]))
 
     def call(self, name: str, **args: Any) -> Outcome:
-        return only_outcome(self.pipeline.run([Mutation(self.user, FunctionCall(name, args))]))
+        return only_outcome(run_batch(self.pipeline, [Mutation(self.user, FunctionCall(name, args))]))
+
+
+def run_batch(pipeline: WritePipeline, batch: Sequence[Mutation]) -> BatchResult:
+    """Take a batch through the write path and block until it ends, also inside a running event loop."""
+
+    async def call_here(function: Callable[..., T], /, *args: object) -> T:
+        return function(*args)
+
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(asyncio.run, pipeline.run(batch, call_here)).result()
 
 
 def only_outcome(result: BatchResult) -> Outcome:

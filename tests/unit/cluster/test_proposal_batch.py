@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 from concurrent.futures import Future
 
 import pytest
 
 from sharelite.cluster.proposal_batch import (
+    GROUP_SECONDS,
     MAX_IN_FLIGHT,
     MAX_PARTS_IN_FLIGHT,
     TARGET_BYTES,
@@ -54,15 +56,33 @@ def test_waiting_entries_share_a_record() -> None:  # K50
     assert [item.project for item in unpack(payload)] == [str(number) for number in range(1, 20)]
 
 
-def test_imminent_entries_join_the_record() -> None:  # K50
+def test_imminent_entries_join_the_record(monkeypatch: pytest.MonkeyPatch) -> None:  # K50
+    monkeypatch.setattr("sharelite.cluster.proposal_batch.GROUP_SECONDS", 60.0)
     port = Port()
-    upcoming = ["q", "r"]
-    outbox = ProposalBatcher(port, lambda: bool(upcoming))
-    outbox.add([proposal(b"x")])
-    while upcoming:
-        outbox.add([proposal(b"x", upcoming.pop())])
+    outbox = ProposalBatcher(port)
+
+    async def scenario() -> None:
+        with outbox.expecting_entry():
+            with outbox.expecting_entry():
+                outbox.add([proposal(b"x")])
+            outbox.add([proposal(b"x", "q")])
+
+    asyncio.run(scenario())
     ((payload, _),) = port.proposed
-    assert [item.project for item in unpack(payload)] == ["p", "r", "q"]
+    assert [item.project for item in unpack(payload)] == ["p", "q"]
+
+
+def test_a_record_does_not_wait_for_a_slow_dry_run() -> None:  # K341
+    port = Port()
+    outbox = ProposalBatcher(port)
+
+    async def scenario() -> None:
+        with outbox.expecting_entry():
+            outbox.add([proposal(b"x")])
+            await asyncio.sleep(2 * GROUP_SECONDS)
+            assert len(port.proposed) == 1
+
+    asyncio.run(scenario())
 
 
 def test_full_records_do_not_wait_for_each_other() -> None:  # K50

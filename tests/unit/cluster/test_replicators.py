@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -39,6 +41,7 @@ from tests.support.write_pipelines import (
     put,
     row_digest,
     rows,
+    run_batch,
     update,
 )
 
@@ -127,37 +130,39 @@ def test_an_id_has_one_effect_and_one_answer(body: Nodes) -> None:  # K51
     ann = Client(body.pipeline())
     mutation = ann.mutation(insert("note", "n"))
     assert (
-        only_outcome(ann.pipeline.run([mutation]))
-        == only_outcome(ann.pipeline.run([mutation]))
+        only_outcome(run_batch(ann.pipeline, [mutation]))
+        == only_outcome(run_batch(ann.pipeline, [mutation]))
         == Outcome("committed", 2)
     )
     rejected = ann.mutation(insert("note", "n"))
     assert (
-        code(only_outcome(ann.pipeline.run([rejected]))) == code(only_outcome(ann.pipeline.run([rejected]))) == "exists"
+        code(only_outcome(run_batch(ann.pipeline, [rejected])))
+        == code(only_outcome(run_batch(ann.pipeline, [rejected])))
+        == "exists"
     )
 
 
 def test_counters_are_accepted_in_order(body: Nodes) -> None:  # K51
     late = Client(body.pipeline(), start=3)
-    (answer,) = late.pipeline.run([late.mutation(insert("note", "n"))]).answers
+    (answer,) = run_batch(late.pipeline, [late.mutation(insert("note", "n"))]).answers
     assert isinstance(answer, OutOfOrder)
 
 
 def test_a_batch_is_one_entry(body: Nodes) -> None:  # K51
     ann = Client(body.pipeline())
     before = ann.pipeline.position.seq
-    ann.pipeline.run([ann.mutation(insert("note", str(number))) for number in range(5)])
+    run_batch(ann.pipeline, [ann.mutation(insert("note", str(number))) for number in range(5)])
     assert ann.pipeline.position.seq == before + 1 and ann.pipeline.position.version == 6
 
 
 def test_acknowledged_mutations_survive_a_restart(body: Nodes) -> None:  # K51
     ann = Client(body.pipeline())
     mutation = ann.mutation(insert("note", "n"))
-    ann.pipeline.run([mutation])
+    run_batch(ann.pipeline, [mutation])
     body.pipelines.pop("a").close()
     again = body.pipeline()
     assert again.position.version == 2
-    assert only_outcome(again.run([mutation])) == Outcome("committed", 2)
+    assert only_outcome(run_batch(again, [mutation])) == Outcome("committed", 2)
 
 
 def test_a_large_mutation_is_replicated_in_parts(body: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:  # K52
@@ -186,15 +191,32 @@ def test_followers_have_the_same_rows(cluster: Nodes, monkeypatch: pytest.Monkey
         assert row_digest(cluster.folder / name) == row_digest(cluster.folder / "a") == pipeline.row_digest
 
 
+def test_a_batch_holds_no_thread_while_it_is_replicated(cluster: Nodes) -> None:  # K341
+    ann = Client(cluster.pipeline("a"))
+    memory = cluster.cluster
+    assert memory is not None
+
+    async def scenario() -> None:
+        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(1))
+        memory.hold()
+        batch = asyncio.create_task(ann.pipeline.run([ann.mutation(insert("note", "n"))], asyncio.to_thread))
+        while not memory.held:
+            await asyncio.sleep(0.001)
+        await asyncio.to_thread(memory.release)
+        assert only_outcome(await batch) == Outcome("committed", 2)
+
+    asyncio.run(scenario())
+
+
 def test_the_next_leader_knows_earlier_results(cluster: Nodes) -> None:  # K53
     ann = Client(cluster.pipeline("a"))
     mutation = ann.mutation(insert("note", "n"))
-    assert only_outcome(ann.pipeline.run([mutation])) == Outcome("committed", 2)
+    assert only_outcome(run_batch(ann.pipeline, [mutation])) == Outcome("committed", 2)
     assert cluster.cluster is not None
     cluster.cluster.elect("b")
     wait_for(lambda: cluster.nodes["b"].leading)
     pipeline = cluster.follower("b", 2)
-    assert only_outcome(pipeline.run([mutation])) == Outcome("committed", 2)
+    assert only_outcome(run_batch(pipeline, [mutation])) == Outcome("committed", 2)
     assert Client(pipeline, start=2).do(insert("note", "m")) == Outcome("committed", 3)
 
 
@@ -202,7 +224,7 @@ def test_a_follower_rejects_mutations(cluster: Nodes) -> None:  # K53
     cluster.pipeline("a")
     pipeline = cluster.follower("b", 1)
     ben = Client(pipeline)
-    (answer,) = pipeline.run([ben.mutation(insert("note", "n"))]).answers
+    (answer,) = run_batch(pipeline, [ben.mutation(insert("note", "n"))]).answers
     assert isinstance(answer, NotLeading) and pipeline.position.version == 1
 
 
@@ -210,7 +232,7 @@ def test_a_leader_without_a_majority_confirms_no_result(cluster: Nodes) -> None:
     assert cluster.cluster is not None
     ann = Client(cluster.pipeline("a"))
     known = ann.mutation(insert("note", "n"))
-    ann.pipeline.run([known])
+    run_batch(ann.pipeline, [known])
     cluster.cluster.hold()
     mutations = {
         "a repeat": known,
@@ -220,7 +242,7 @@ def test_a_leader_without_a_majority_confirms_no_result(cluster: Nodes) -> None:
         "a rejection without an id": structs.replace(known, id=None),
         "no effect without an id": structs.replace(ann.mutation(delete("note", "gone")), id=None),
     }
-    answers = {name: ann.pipeline.run([mutation]).answers for name, mutation in mutations.items()}
+    answers = {name: run_batch(ann.pipeline, [mutation]).answers for name, mutation in mutations.items()}
     assert [name for name, (answer,) in answers.items() if not isinstance(answer, NotLeading)] == []
 
 
@@ -232,10 +254,10 @@ def test_an_unknowingly_replaced_leader_applies_newer_entries_first(cluster: Nod
     first = ann.mutation(insert("note", "n"))
     cluster.cluster.elect("b")
     wait_for(lambda: cluster.nodes["b"].leading)
-    assert only_outcome(cluster.pipelines["b"].run([first])) == Outcome("committed", 2)
+    assert only_outcome(run_batch(cluster.pipelines["b"], [first])) == Outcome("committed", 2)
     cluster.cluster.elect("a")
     wait_for(lambda: cluster.nodes["a"].leading)
-    assert only_outcome(ann.pipeline.run([second])) == Outcome("committed", 3)
+    assert only_outcome(run_batch(ann.pipeline, [second])) == Outcome("committed", 3)
 
 
 def test_pending_mutations_of_a_deposed_leader_have_an_unknown_outcome(cluster: Nodes) -> None:  # K53
@@ -245,13 +267,13 @@ def test_pending_mutations_of_a_deposed_leader_have_an_unknown_outcome(cluster: 
     cluster.cluster.hold()
     mutation = ann.mutation(insert("note", "n"))
     threading.Timer(0.2, cluster.cluster.elect, "b").start()
-    (answer,) = ann.pipeline.run([mutation]).answers
+    (answer,) = run_batch(ann.pipeline, [mutation]).answers
     cluster.cluster.release()
     assert isinstance(answer, MutationOutcomeUnknown)
     wait_for(lambda: cluster.nodes["b"].leading)
     ben = Client(cluster.pipelines["b"], "c" * 32)
     assert ben.do(insert("note", "m")) == Outcome("committed", 2)
-    assert only_outcome(cluster.pipelines["b"].run([mutation])) == Outcome("committed", 3)
+    assert only_outcome(run_batch(cluster.pipelines["b"], [mutation])) == Outcome("committed", 3)
     wait_for(lambda: ann.pipeline.catch_up() is not None and ann.pipeline.position == cluster.pipelines["b"].position)
     assert row_digest(cluster.folder / "a") == row_digest(cluster.folder / "b")
 
@@ -264,13 +286,13 @@ def test_an_entry_with_an_unknown_outcome_is_applied_at_most_once(
     mutation = ann.mutation(insert("note", "n"))
     cluster.cluster.hold()
     monkeypatch.setattr(clusters, "PROPOSAL_SECONDS", 0.1)
-    (answer,) = ann.pipeline.run([mutation]).answers
+    (answer,) = run_batch(ann.pipeline, [mutation]).answers
     monkeypatch.undo()
     assert isinstance(answer, MutationOutcomeUnknown)
     cluster.cluster.release()
     wait_for(lambda: ann.pipeline.has_unapplied)
     assert ann.pipeline.catch_up().commits[0].version == 2
-    assert only_outcome(ann.pipeline.run([mutation])) == Outcome("committed", 2)
+    assert only_outcome(run_batch(ann.pipeline, [mutation])) == Outcome("committed", 2)
 
 
 def test_a_superseded_entry_is_dry_run_again(cluster: Nodes) -> None:  # K51

@@ -18,7 +18,7 @@ from sharelite.pipeline.write_pipeline import WritePipeline
 from sharelite.project.open_pipeline import create_translation
 from sharelite.sql_syntax import quoted
 from sharelite.sync import change_capture
-from tests.support.write_pipelines import databases, row_digest
+from tests.support.write_pipelines import databases, row_digest, run_batch
 
 TABLES = (
     'CREATE TABLE "t1"("id" INTEGER PRIMARY KEY, "name" TEXT UNIQUE COLLATE NOCASE, "v", "w" REAL)',
@@ -184,7 +184,7 @@ class Pair:
 
     def _both(self, statements: list[str]) -> None:
         mutation = Mutation("ann", Sql(tuple(Statement(text) for text in statements)))
-        (answer,) = self.pipeline.run([mutation]).answers
+        (answer,) = run_batch(self.pipeline, [mutation]).answers
         assert isinstance(answer, Outcome)
         try:
             with self.plain:

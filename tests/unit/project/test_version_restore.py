@@ -6,7 +6,6 @@ import asyncio
 import copy
 import json
 from collections.abc import Awaitable
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -129,9 +128,8 @@ def test_the_requested_version_can_be_read_after_a_newer_commit(tmp_path: Path) 
     async def scenario(project: Project, ann: Client) -> None:
         request = SqlRequest((Statement("SELECT count(*) FROM note"),), at=project.version)
         async with project.exclusive():
-            arrival = await project.run_exclusive(
-                partial(PipelineInternals(project).pipeline.run, [ann.mutation(put("note", "a"))])
-            )
+            pipeline = PipelineInternals(project).pipeline
+            arrival = await pipeline.run([ann.mutation(put("note", "a"))], asyncio.to_thread)
         assert json.loads(await project_sql.run(project, request, "ann"))["results"][0]["rows"] == [[0]]
         project.announce(arrival)
 

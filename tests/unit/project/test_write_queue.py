@@ -9,7 +9,6 @@ import threading
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -25,10 +24,8 @@ from sharelite.errors import Rejected, Unavailable
 from sharelite.model import Edit, Mutation, MutationId, Outcome
 from sharelite.pipeline.project_files import CHECKPOINT_PAGES, OVERDUE_PAGES
 from sharelite.pipeline.schema_change import schema_change
-from sharelite.pipeline.steps import Steps
-from sharelite.project import worker_pool
 from sharelite.project.project import Project
-from sharelite.project.worker_pool import Slots, WorkerPool
+from sharelite.project.worker_pool import Slots
 from sharelite.project.write_queue import WriteQueue
 from sharelite.schema.contract import Contract
 from sharelite.schema.contract_upgrade import plan
@@ -41,7 +38,17 @@ from sharelite.storage.snapshots.chunking import ChunkResult, ChunkTask
 from sharelite.storage.snapshots.wal_overlay import WalOverlay
 from sharelite.sync.wire_format import decode_push
 from tests.support.in_process_workers import InProcessChunkMaker, workers_on
-from tests.support.write_pipelines import PROJECT, SCENE, Client, databases, insert, new_pipeline, publisher, put
+from tests.support.write_pipelines import (
+    PROJECT,
+    SCENE,
+    Client,
+    databases,
+    insert,
+    new_pipeline,
+    publisher,
+    put,
+    run_batch,
+)
 
 
 class _PausedReplicator(SingleNode):
@@ -366,7 +373,7 @@ def test_a_reused_id_in_the_same_batch_is_rejected(tmp_path: Path) -> None:  # M
     pipeline = new_pipeline(tmp_path)
     first, other = (Client(pipeline).mutation(insert("note", "a", text=text)) for text in ("one", "two"))
     assert first.id == other.id == MutationId("b" * 32, 1)
-    answers = pipeline.run([first, other]).answers
+    answers = run_batch(pipeline, [first, other]).answers
     assert answers[0] == Outcome("committed", 2) and isinstance(answers[1], Outcome)
     assert answers[1].rejection is not None and answers[1].rejection.code == "id_reused"
     pipeline.close()
@@ -381,7 +388,7 @@ def test_the_counter_of_a_client_survives_many_other_clients(
     for client in (ann, bob):
         client.do(put("note", "x"))
     batch = [client.mutation(put("note", client.name)) for client in (ann, eve, ann)]
-    assert all(isinstance(answer, Outcome) for answer in pipeline.run(batch).answers)
+    assert all(isinstance(answer, Outcome) for answer in run_batch(pipeline, batch).answers)
     pipeline.close()
 
 
@@ -482,7 +489,7 @@ def test_a_project_takes_only_one_slot_for_consecutive_batches(
     asyncio.run(asyncio.wait_for(results(), 30))
 
 
-def test_a_slow_batch_does_not_stop_other_projects(tmp_path: Path) -> None:  # M36
+def test_a_slow_batch_does_not_stop_other_projects(tmp_path: Path) -> None:  # M36, K341
     async def results() -> None:
         paused = _PausedReplicator()
         with two_projects(tmp_path, paused) as ((busy, other), clients):
@@ -557,151 +564,23 @@ def test_slots_are_limited_and_never_idle(most: int, steps: list[tuple[bool, int
         assert not waiting or len(holding) == most
 
 
-@given(st.integers(1, 4), st.lists(st.integers(0, 9), max_size=60))
-def test_workers_run_each_job_once_in_order(most: int, jobs: list[int]) -> None:
-    results: list[tuple[int, Any, Any]] = []
+def test_a_cancelled_transaction_is_applied_and_announced(tmp_path: Path) -> None:
+    paused = _PausedReplicator()
 
-    async def scenario() -> None:
-        failures: list[Any] = []
-        asyncio.get_running_loop().set_exception_handler(lambda loop, context: failures.append(context["exception"]))
-        with ThreadPoolExecutor(4) as threads:
-            pool = WorkerPool(threads, most)
-            started = []
-            done = asyncio.Event()
+    async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
+        async def commit() -> None:
+            async with project.exclusive():
+                await project.commit_transaction(ann.mutation(put("note", "x")))
 
-            def work(job: int, number: int) -> int:
-                started.append(job)
-                return 10 // number
+        caller = asyncio.create_task(commit())
+        await asyncio.to_thread(paused.written.wait, 30)
+        caller.cancel()
+        paused.proceed.set()
+        await asyncio.wait([caller])
+        assert caller.cancelled() and project.version == 2
+        assert (await project.mutate(ann.mutation(put("note", "y")))).version == 3
 
-            def then(job: int, result: Any, problem: Any) -> None:
-                results.append((job, result, problem))
-                if len(results) == len(jobs):
-                    done.set()
-                if jobs[job] == 9:
-                    raise ValueError(job)
-
-            for job, number in enumerate(jobs):
-                pool.run(work, job, number, then=partial(then, job))
-            if jobs:
-                await asyncio.wait_for(done.wait(), 30)
-            assert len(failures) == jobs.count(9)
-            assert sorted(started) == list(range(len(jobs))) and (most > 1 or started == sorted(started))
-
-    asyncio.run(scenario())
-    for job, result, problem in results:
-        assert (result is None and type(problem) is ZeroDivisionError) if jobs[job] == 0 else result == 10 // jobs[job]
-    assert len(results) == len(jobs)
-
-
-class _Notification:
-    """An event to wait for: it has already happened, happens on another thread, or must be polled."""
-
-    seconds = 30.0
-
-    def __init__(self, when: str, pool: ThreadPoolExecutor) -> None:
-        self._when = when
-        self._pool = pool
-
-    def then(self, proceed: Callable[[], None]) -> None:
-        if self._when == "now":
-            proceed()
-        elif self._when == "soon":
-            self._pool.submit(proceed)
-            self._pool.submit(proceed)  # A second notification has no effect.
-
-
-def _sums(pool: ThreadPoolExecutor, waits: list[str], is_busy: list[int], job: int) -> Steps[int]:
-    for when in waits:
-        assert job not in is_busy, "two threads are running the same job"
-        is_busy.append(job)
-        is_busy.remove(job)
-        yield _Notification(when, pool)
-    return len(waits)
-
-
-@given(st.integers(1, 3), st.integers(1, 3), st.lists(st.lists(st.sampled_from(["now", "soon"]), max_size=4)))
-def test_all_jobs_finish_regardless_of_what_they_wait_for(most: int, prompt: int, jobs: list[list[str]]) -> None:
-    results: dict[int, Any] = {}
-
-    async def scenario() -> None:
-        with ThreadPoolExecutor(most) as threads, ThreadPoolExecutor(2) as others:
-            pool = WorkerPool(threads, most, min(most, prompt))
-            done = asyncio.Event()
-
-            def then(job: int, result: Any, problem: Any) -> None:
-                assert job not in results
-                results[job] = problem or result
-                if len(results) == len(jobs):
-                    done.set()
-
-            is_busy: list[int] = []
-            for job, waits in enumerate(jobs):
-                pool.run(_sums, others, waits, is_busy, job, then=partial(then, job))
-            if jobs:
-                await asyncio.wait_for(done.wait(), 60)
-
-    asyncio.run(scenario())
-    assert results == {job: len(waits) for job, waits in enumerate(jobs)}
-
-
-def test_waiting_steps_are_polled() -> None:
-    async def scenario() -> None:
-        with ThreadPoolExecutor(1) as threads:
-            ended: asyncio.Future[int] = asyncio.get_running_loop().create_future()
-            pool = WorkerPool(threads, 1)
-            pool.run(_sums, threads, ["never"], [], 0, then=lambda result, problem: ended.set_result(result))
-            assert await asyncio.wait_for(ended, 60) == 1
-
-    asyncio.run(scenario())
-
-
-def test_another_thread_starts_if_one_is_busy_for_long() -> None:
-    async def scenario() -> None:
-        with ThreadPoolExecutor(2) as threads:
-            freed = threading.Event()
-            ended = asyncio.Event()
-            pool = WorkerPool(threads, 2, core_threads=1)
-            pool.run(freed.wait, 60, then=lambda result, problem: ended.set() if result else None)
-            pool.run(freed.set, then=lambda result, problem: None)
-            await asyncio.wait_for(ended.wait(), 60)
-
-    asyncio.run(scenario())
-
-
-def test_short_jobs_start_at_once_while_a_long_one_runs(monkeypatch: pytest.MonkeyPatch) -> None:  # K341
-    async def scenario() -> None:
-        with ThreadPoolExecutor(3) as threads:
-            freed = threading.Event()
-            done = asyncio.Queue[None]()
-            pool = WorkerPool(threads, 3, core_threads=1)
-            pool.run(freed.wait, 60, then=lambda result, problem: None)
-            pool.run(int, then=lambda result, problem: done.put_nowait(None))
-            await asyncio.wait_for(done.get(), 60)
-            monkeypatch.setattr(worker_pool, "STUCK_SECONDS", 60)
-            for _ in range(10):
-                pool.run(int, then=lambda result, problem: done.put_nowait(None))
-                await asyncio.wait_for(done.get(), 30)
-            freed.set()
-
-    asyncio.run(scenario())
-
-
-def test_the_worker_pool_reports_when_it_is_idle() -> None:  # K50
-    async def scenario() -> None:
-        with ThreadPoolExecutor(1) as threads:
-            freed = threading.Event()
-            paused = threading.Event()
-            done = asyncio.Event()
-            pool = WorkerPool(threads, 1)
-            pool.on_pause.append(paused.set)
-            pool.run(freed.wait, 60, then=lambda result, problem: None)
-            pool.run(paused.clear, then=lambda result, problem: done.set())
-            assert await asyncio.to_thread(paused.wait, 60), "the thread is stuck"
-            freed.set()
-            await asyncio.wait_for(done.wait(), 60)
-            assert await asyncio.to_thread(paused.wait, 60), "no work is left"
-
-    asyncio.run(scenario())
+    run(tmp_path, scenario, paused)
 
 
 def test_a_cancelled_caller_leaves_no_error_in_the_log() -> None:

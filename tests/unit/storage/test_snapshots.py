@@ -44,6 +44,7 @@ from tests.support.write_pipelines import (
     new_pipeline,
     publisher,
     put,
+    run_batch,
 )
 
 
@@ -81,7 +82,9 @@ class PublishingProject:
         """Change these rows, each time to new values."""
         self._written += 1
         texts = {n: f"{n} {self._written}" for n in range(first, first + count)}
-        self.pipeline.run([self.ann.mutation(put("note", f"n{n}", text=text, **more)) for n, text in texts.items()])
+        run_batch(
+            self.pipeline, [self.ann.mutation(put("note", f"n{n}", text=text, **more)) for n, text in texts.items()]
+        )
 
 
 def publish(publisher: Publisher) -> Snapshot:

@@ -35,6 +35,7 @@ from tests.support.write_pipelines import (
     put,
     row_digest,
     rows,
+    run_batch,
     trace_statements,
     update,
 )
@@ -66,7 +67,7 @@ def ann(pipeline: WritePipeline) -> Client:
 
 
 def test_a_cascade_is_captured_row_by_row(ann: Client, pipeline: WritePipeline) -> None:  # M1
-    arrival = pipeline.run([ann.mutation(delete("layer", "l1"))])
+    arrival = run_batch(pipeline, [ann.mutation(delete("layer", "l1"))])
     assert sorted((c.op, c.table, c.key) for c in changes(arrival)) == [
         ("d", "layer", ("l1",)),
         ("d", "note", ("n1",)),
@@ -76,7 +77,7 @@ def test_a_cascade_is_captured_row_by_row(ann: Client, pipeline: WritePipeline) 
 
 def test_rows_removed_by_replace_are_captured(ann: Client, pipeline: WritePipeline) -> None:  # M1
     sql = "INSERT OR REPLACE INTO layer(id, title) VALUES('l3', 'two')"
-    arrival = pipeline.run([Mutation("ann", Sql((Statement(sql),)))])
+    arrival = run_batch(pipeline, [Mutation("ann", Sql((Statement(sql),)))])
     assert changes(arrival) == [
         Change("d", "layer", ("l2",), None, {"title": "two"}),
         Change("i", "layer", ("l3",), {"title": "two"}, None),
@@ -89,8 +90,8 @@ def test_random_values_and_times_are_logged_as_values(ann: Client, tmp_path: Pat
 
 
 def test_properties_written_by_one_statement_are_one_change(ann: Client, pipeline: WritePipeline) -> None:  # M2
-    arrival = pipeline.run(
-        [ann.mutation(update("note", "n1", text="a", size=1), update("note", "n1", done=True, text="b"))]
+    arrival = run_batch(
+        pipeline, [ann.mutation(update("note", "n1", text="a", size=1), update("note", "n1", done=True, text="b"))]
     )
     assert changes(arrival) == [
         Change("u", "note", ("n1",), {"text": "a", "size": 1.0}, {"text": "hello", "size": None}),
@@ -117,7 +118,7 @@ def test_checking_one_column_gives_the_same_result_as_checking_the_row(
 
 
 def test_a_change_and_its_reversal_are_both_kept(ann: Client, pipeline: WritePipeline) -> None:  # M2
-    arrival = pipeline.run([ann.mutation(update("note", "n1", text="a"), update("note", "n1", text="hello"))])
+    arrival = run_batch(pipeline, [ann.mutation(update("note", "n1", text="a"), update("note", "n1", text="hello"))])
     assert [(c.old, c.new) for c in changes(arrival)] == [
         ({"text": "hello"}, {"text": "a"}),
         ({"text": "a"}, {"text": "hello"}),
@@ -132,7 +133,7 @@ def test_a_rejected_mutation_does_not_affect_the_rest_of_the_batch(
         ann.mutation(insert("note", "n9", text="gone"), update("note", "n2", size=1000)),
         ann.mutation(update("note", "n1", size=3)),
     ]
-    assert [answer.kind for answer in pipeline.run(batch).answers if isinstance(answer, Outcome)] == [
+    assert [answer.kind for answer in run_batch(pipeline, batch).answers if isinstance(answer, Outcome)] == [
         "committed",
         "rejected",
         "committed",
@@ -154,7 +155,7 @@ def test_updating_a_row_that_is_gone_is_skipped_on_request_and_listed(
     ann: Client, pipeline: WritePipeline
 ) -> None:  # M5
     mutation = ann.mutation(update("note", "nx", text="a"), update("note", "n1", text="b"), missing="skip")
-    (commit,) = pipeline.run([mutation]).commits
+    (commit,) = run_batch(pipeline, [mutation]).commits
     assert b'"skipped":[["note",["nx"]]]' in commit.json
 
 
@@ -201,7 +202,7 @@ def test_an_expectation_since_a_version_sees_the_log_and_the_batch(ann: Client, 
         ann.mutation(update("note", "n1", text="a")),
         ann.mutation(update("note", "n1", text="b"), expect=(since,)),
     ]
-    assert [answer.kind for answer in pipeline.run(batch).answers if isinstance(answer, Outcome)] == [
+    assert [answer.kind for answer in run_batch(pipeline, batch).answers if isinstance(answer, Outcome)] == [
         "committed",
         "rejected",
     ]
@@ -276,7 +277,7 @@ def test_the_length_of_a_nested_list_is_checked(ann: Client) -> None:  # M14
 def test_a_statement_that_rolls_back_is_rejected_alone(ann: Client, pipeline: WritePipeline) -> None:  # M16
     rollback = Mutation("ann", Sql((Statement("INSERT OR ROLLBACK INTO note(id) VALUES('n1')"),)))
     batch = [ann.mutation(update("note", "n1", text="a")), rollback, ann.mutation(update("note", "n2", text="b"))]
-    assert [answer.kind for answer in pipeline.run(batch).answers if isinstance(answer, Outcome)] == [
+    assert [answer.kind for answer in run_batch(pipeline, batch).answers if isinstance(answer, Outcome)] == [
         "committed",
         "rejected",
         "committed",
@@ -356,10 +357,10 @@ def test_an_insert_fills_missing_required_properties(tmp_path: Path) -> None:  #
 def test_a_push_for_an_older_contract_reports_contract_changed(pipeline: WritePipeline, ann: Client) -> None:  # M23
 
     stale = msgspec.structs.replace(ann.mutation(update("note", "n1", colour="red")), contract="0" * 64)
-    (answer,) = pipeline.run([stale]).answers
+    (answer,) = run_batch(pipeline, [stale]).answers
     assert isinstance(answer, Outcome) and code(answer) == "contract_changed"
     fits = msgspec.structs.replace(ann.mutation(update("note", "n1", text="x")), contract="0" * 64)
-    (answer,) = pipeline.run([fits]).answers
+    (answer,) = run_batch(pipeline, [fits]).answers
     assert isinstance(answer, Outcome) and answer.kind == "committed"
 
 
@@ -373,7 +374,7 @@ def upgraded(pipeline: WritePipeline, change: Callable[[dict[str, Any]], object]
     names = match_names(old.tables, contract.tables)
     upgrade = plan(old, contract, names)
     pipeline.change_schema(schema_change(contract, upgrade.steps, upgrade.to_check, names), "ann")
-    return lambda mutation: only_outcome(pipeline.run([msgspec.structs.replace(mutation, contract=former)]))
+    return lambda mutation: only_outcome(run_batch(pipeline, [msgspec.structs.replace(mutation, contract=former)]))
 
 
 def without_any(tables: dict[str, Any]) -> None:
@@ -469,8 +470,8 @@ def test_a_function_cannot_write_after_a_rollback(tmp_path: Path) -> None:  # M1
     pipeline = new_pipeline(tmp_path, functions={"stubborn": writes_after_rollback})
     ann = Client(pipeline)
     ann.do(insert("note", "a"))
-    rejected, fine = pipeline.run(
-        [Mutation("ann", FunctionCall("stubborn", {})), ann.mutation(insert("note", "b"))]
+    rejected, fine = run_batch(
+        pipeline, [Mutation("ann", FunctionCall("stubborn", {})), ann.mutation(insert("note", "b"))]
     ).answers
     assert isinstance(rejected, Outcome) and code(rejected) == "failed" and fine == Outcome("committed", 3)
     assert rows(tmp_path, "SELECT id FROM note ORDER BY id") == [("a",), ("b",)]
@@ -483,7 +484,7 @@ def test_a_full_disk_during_a_function_is_not_a_rejection(tmp_path: Path) -> Non
 
     pipeline = new_pipeline(tmp_path, functions={"unlucky": hits_full_disk})
     with pytest.raises(Unavailable, match="disk is full"):
-        pipeline.run([Mutation("ann", FunctionCall("unlucky", {}))])
+        run_batch(pipeline, [Mutation("ann", FunctionCall("unlucky", {}))])
     assert Client(pipeline).do(insert("note", "a")) == Outcome("committed", 2)
     pipeline.close()
 

@@ -45,6 +45,7 @@ from tests.support.write_pipelines import (
     reopen_pipeline,
     row_digest,
     rows,
+    run_batch,
     update,
 )
 
@@ -69,7 +70,7 @@ def test_versions_follow_each_other_without_gaps(pipeline: WritePipeline, tmp_pa
     ann.do(insert("note", "a"))
     ann.do(insert("note", "a"))
     ann.do(update("note", "a", text="x"))
-    pipeline.run([ann.mutation(put("note", f"k{i}", size=i)) for i in range(50)])
+    run_batch(pipeline, [ann.mutation(put("note", f"k{i}", size=i)) for i in range(50)])
     assert _versions(tmp_path) == list(range(1, 54))
 
 
@@ -149,7 +150,7 @@ def test_a_batch_larger_than_the_cache_is_not_mistaken_for_an_external_write(
     """The dry run used to spill into the write-ahead log and to restart it after a checkpoint."""
     ann = Client(pipeline)
     for turn in range(3):
-        pipeline.run([ann.mutation(insert("note", f"{turn}-{n}", any="x" * 4000)) for n in range(900)])
+        run_batch(pipeline, [ann.mutation(insert("note", f"{turn}-{n}", any="x" * 4000)) for n in range(900)])
         pipeline.checkpoint()
     assert list(tmp_path.glob("data.db.damaged-*")) == [] and "rebuilding" not in caplog.text
     assert rows(tmp_path, "SELECT count(*) FROM note") == [(2700,)]
@@ -285,8 +286,8 @@ def test_a_mutation_can_be_retried_after_a_full_disk(tmp_path: Path) -> None:  #
     mutation = Client(pipeline).mutation(insert("note", "a"))
     replicator.full = True
     with pytest.raises(Unavailable, match="disk is full"):
-        pipeline.run([mutation])
-    assert only_outcome(pipeline.run([mutation])) == Outcome("committed", 2)
+        run_batch(pipeline, [mutation])
+    assert only_outcome(run_batch(pipeline, [mutation])) == Outcome("committed", 2)
     pipeline.close()
 
 
@@ -315,11 +316,11 @@ def test_a_repeated_mutation_has_one_effect_and_result(pipeline: WritePipeline, 
     ann = Client(pipeline)
     good = ann.mutation(insert("note", "a"))
     bad = ann.mutation(insert("note", "a"))
-    first = pipeline.run([good, bad]).answers
-    assert pipeline.run([good, bad]).answers == first
+    first = run_batch(pipeline, [good, bad]).answers
+    assert run_batch(pipeline, [good, bad]).answers == first
     pipeline.close()
     again = reopen_pipeline(tmp_path)
-    assert again.run([bad, good]).answers == (first[1], first[0])
+    assert run_batch(again, [bad, good]).answers == (first[1], first[0])
     assert again.position.version == 2
     again.close()
 
@@ -327,10 +328,10 @@ def test_a_repeated_mutation_has_one_effect_and_result(pipeline: WritePipeline, 
 def test_an_id_sent_again_with_another_body_is_rejected_and_keeps_its_outcome(pipeline: WritePipeline) -> None:  # M19
     ann = Client(pipeline)
     good = ann.mutation(insert("note", "a"))
-    pipeline.run([good])
+    run_batch(pipeline, [good])
     other = msgspec.structs.replace(good, body_hash=b"another")
-    assert code(only_outcome(pipeline.run([other]))) == "id_reused"
-    assert only_outcome(pipeline.run([good])) == Outcome("committed", 2)
+    assert code(only_outcome(run_batch(pipeline, [other]))) == "id_reused"
+    assert only_outcome(run_batch(pipeline, [good])) == Outcome("committed", 2)
 
 
 def test_a_client_id_belongs_to_its_first_user(pipeline: WritePipeline) -> None:  # M19
@@ -340,7 +341,7 @@ def test_a_client_id_belongs_to_its_first_user(pipeline: WritePipeline) -> None:
 
 
 def test_a_mutation_that_is_not_processed_claims_no_client_id(pipeline: WritePipeline) -> None:  # M20
-    (answer,) = pipeline.run([Client(pipeline, user="mallory", start=5).mutation()]).answers
+    (answer,) = run_batch(pipeline, [Client(pipeline, user="mallory", start=5).mutation()]).answers
     assert isinstance(answer, OutOfOrder)
     assert Client(pipeline, user="ann").do(insert("note", "a")) == Outcome("committed", 2)
 
@@ -348,16 +349,16 @@ def test_a_mutation_that_is_not_processed_claims_no_client_id(pipeline: WritePip
 def test_a_gap_in_the_counters_is_not_a_rejection(pipeline: WritePipeline) -> None:  # M20
     ann = Client(pipeline)
     first, second, third = (ann.mutation(insert("note", name)) for name in "abc")
-    answers = pipeline.run([first, third]).answers
+    answers = run_batch(pipeline, [first, third]).answers
     assert isinstance(answers[1], OutOfOrder) and answers[1].expected == 2
-    assert [only_outcome(pipeline.run([m])).version for m in (second, third)] == [3, 4]
+    assert [only_outcome(run_batch(pipeline, [m])).version for m in (second, third)] == [3, 4]
 
 
 def test_a_rejection_consumes_its_counter(pipeline: WritePipeline) -> None:  # M21
     ann = Client(pipeline)
     bad = ann.mutation(insert("note", "a", size=-1))
     good = ann.mutation(insert("note", "a"))
-    answers = pipeline.run([bad, good]).answers
+    answers = run_batch(pipeline, [bad, good]).answers
     assert isinstance(answers[0], Outcome) and code(answers[0]) == "invalid"
     assert answers[1] == Outcome("committed", 2)
 
@@ -366,8 +367,8 @@ def test_a_client_continues_after_results_that_an_older_log_lacks(pipeline: Writ
     assert Client(pipeline).do(insert("note", "a")) == Outcome("committed", 2)
     ann = Client(pipeline, start=6)
     sixth, seventh = [structs.replace(ann.mutation(insert("note", key)), acked=5) for key in "bc"]
-    assert isinstance(pipeline.run([seventh]).answers[0], OutOfOrder)
-    assert [only_outcome(pipeline.run([each])).version for each in (sixth, seventh, sixth)] == [3, 4, 3]
+    assert isinstance(run_batch(pipeline, [seventh]).answers[0], OutOfOrder)
+    assert [only_outcome(run_batch(pipeline, [each])).version for each in (sixth, seventh, sixth)] == [3, 4, 3]
     assert code(Client(pipeline, start=3).do(insert("note", "late"))) == "expired_id"
 
 
@@ -376,7 +377,7 @@ def test_outcomes_are_kept_for_thirty_days_and_at_least_a_thousand(
 ) -> None:  # M24
     ann = Client(pipeline)
     early = [ann.mutation(put("note", "a", size=i % 50)) for i in range(1200)]
-    pipeline.run(early)
+    run_batch(pipeline, early)
     pipeline.close()
     files = databases(tmp_path)
     connection = files.log()
@@ -385,9 +386,9 @@ def test_outcomes_are_kept_for_thirty_days_and_at_least_a_thousand(
     again = reopen_pipeline(tmp_path)
     bob = Client(again, name="d" * 32)
     for _ in range(4100):
-        again.run([bob.mutation(put("note", "b", size=1))])
-    assert code(only_outcome(again.run([early[0]]))) == "expired_id"
-    assert only_outcome(again.run([early[1100]])).kind in ("committed", "no_op")
+        run_batch(again, [bob.mutation(put("note", "b", size=1))])
+    assert code(only_outcome(run_batch(again, [early[0]]))) == "expired_id"
+    assert only_outcome(run_batch(again, [early[1100]])).kind in ("committed", "no_op")
     again.close()
 
 
@@ -468,7 +469,7 @@ def test_a_log_works_without_preallocation(tmp_path: Path) -> None:  # L8
 
 def test_a_clean_close_needs_no_recovery(pipeline: WritePipeline, tmp_path: Path) -> None:  # L2
     ann = Client(pipeline)
-    pipeline.run([ann.mutation(put("note", f"n{i}", size=1)) for i in range(100)])
+    run_batch(pipeline, [ann.mutation(put("note", f"n{i}", size=1)) for i in range(100)])
     assert (tmp_path / "log.db-wal").stat().st_size > 0
     pipeline.close()
     assert [(tmp_path / f"{name}.db-wal").stat().st_size for name in ("data", "log")] == [0, 0]

@@ -37,6 +37,7 @@ from tests.support.write_pipelines import (
     reading,
     reopen_pipeline,
     rows,
+    run_batch,
 )
 
 UPDATES = "note.body._updates"
@@ -91,7 +92,7 @@ def type_and_compact(ann: Client, folder: Path, doc: Doc[Any], at: int, deleted:
         stored = read_text(contract, id, StatementRunner(connection))
     assert stored is not None
     edit = compaction_edit(contract, id, stored, compact(stored, lambda id: None))
-    assert only_outcome(ann.pipeline.run([Mutation("sharelite", edit)])).kind == "committed"
+    assert only_outcome(run_batch(ann.pipeline, [Mutation("sharelite", edit)])).kind == "committed"
     assert rows(folder, "SELECT body FROM note") == [(str(text),)]
     return sum(len(row.body) for row in log_rows(folder)) - size
 
@@ -119,7 +120,7 @@ def test_the_log_returns_the_commits_that_subscribers_got(ann: Client, tmp_path:
             write = put("note", key, contract_hash=rng.choice([value, "short"]), body=value)
             update = insert(UPDATES, (key, f"{step}-{number}"), data=b"\xff" * step + value.encode())
             batch.append(ann.mutation(*rng.choice([[write], [write, update], [delete("note", key)]])))
-        announced += ann.pipeline.run(batch).commits
+        announced += run_batch(ann.pipeline, batch).commits
     assert logged(tmp_path) == announced
     assert [logged(tmp_path, commit.version - 1, 1)[0] for commit in announced] == announced
     before = rows(tmp_path, "SELECT * FROM note ORDER BY id")
@@ -138,14 +139,14 @@ def test_a_diff_does_not_count_the_updates_that_were_replaced() -> None:  # Y741
 def test_pieces_are_found_in_an_entry_with_several_parts(ann: Client, tmp_path: Path) -> None:  # Y740, Y741
     value = prose(PART_BYTES + 10_000)
     ann.do(put("note", "n", body=value))
-    announced = ann.pipeline.run([ann.mutation(put("note", "n", body="!" + value))]).commits
+    announced = run_batch(ann.pipeline, [ann.mutation(put("note", "n", body="!" + value))]).commits
     assert [row.kind for row in log_rows(tmp_path)[1:]] == ["part", "part", "commits"]
     assert len(log_rows(tmp_path)[-1].body) < 4_000
     assert tuple(logged(tmp_path, 2)) == announced
 
 
 def test_a_restore_inside_an_entry_has_only_the_earlier_values(ann: Client, tmp_path: Path) -> None:  # Y741
-    ann.pipeline.run([ann.mutation(put("note", "n", body=prose(5_000) + ending)) for ending in ("", "hunter2")])
+    run_batch(ann.pipeline, [ann.mutation(put("note", "n", body=prose(5_000) + ending)) for ending in ("", "hunter2")])
     records = list(records_up_to(log_rows(tmp_path), RestorePoint(version=2)))
     folder = tmp_path / "restored"
     folder.mkdir()
@@ -169,5 +170,7 @@ def test_edits_after_a_lost_entry_do_not_refer_to_it(tmp_path: Path) -> None:  #
     with pytest.raises(EntryLost, match="entry 2 was lost.* after version 3"):
         logged(tmp_path, 2)
     with closing(reopen_pipeline(tmp_path, NOTES)) as pipeline:
-        announced = pipeline.run([Client(pipeline, "c" * 32).mutation(put("note", "n", body=value + "?"))]).commits
+        announced = run_batch(
+            pipeline, [Client(pipeline, "c" * 32).mutation(put("note", "n", body=value + "?"))]
+        ).commits
     assert tuple(logged(tmp_path, 3)) == announced
