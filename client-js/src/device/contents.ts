@@ -4,11 +4,11 @@
  * Each window has a log of its own. `Contents` combines all of them. Their order hardly matters, because versions and
  * mutation ids say what belongs together, so a record that was written twice or too late does no harm.
  */
-import type { MutationId, RejectedEdit, Draft, Rejection, ValidationError } from '../api.js';
-import { isNewer, type SharedRevision } from '../sync/revision.js';
+import type { MutationId, RejectedEdit } from '../api.js';
+import { isNewer } from '../sync/revision.js';
 import type { Identity } from '../sync/server-messages.js';
 import type { StoredPush } from '../sync/outbox.js';
-import type { DraftState } from '../store/draft.js';
+import type { StoredDraft } from '../drafts/draft.js';
 
 /** A completely stored database file. */
 export interface SnapshotFile {
@@ -29,7 +29,7 @@ export interface DraftRecord {
 /** A record of a log. The server's messages with commits are stored unchanged. */
 export type LogRecord =
   | { type: 'snapshot'; snapshot: SnapshotFile }
-  | { type: 'who'; who: Identity }
+  | { type: 'user'; userIdentity: Identity }
   | { type: 'push'; push: StoredPush }
   | { type: 'answered'; id: MutationId }
   | DraftRecord
@@ -48,7 +48,7 @@ interface Commits {
 
 export class Contents {
   snapshot: SnapshotFile | undefined;
-  who: Identity | undefined;
+  userIdentity: Identity | undefined;
   readonly pushes = new Map<string, StoredPush>();
   /** Mutations that open windows send themselves. */
   readonly others = new Map<string, StoredPush>();
@@ -80,8 +80,8 @@ export class Contents {
     switch (record.type) {
       case 'snapshot':
         return this.addSnapshot(record.snapshot);
-      case 'who':
-        this.who = record.who;
+      case 'user':
+        this.userIdentity = record.userIdentity;
         return;
       case 'push':
         return this.addPush(this.pushes, record.push);
@@ -129,7 +129,7 @@ export class Contents {
 
   /** The records of a new log with these contents. What they do not include is forgotten. */
   compact(): string[] {
-    const { snapshot, who } = this;
+    const { snapshot, userIdentity } = this;
     this.commits = this.contiguous;
     this.done = new Set([...this.done].filter((id) => this.listed.has(id)));
     for (const [id, { draft }] of this.drafts)
@@ -137,7 +137,7 @@ export class Contents {
     this.listed.clear();
     const records: LogRecord[] = [
       ...(snapshot === undefined ? [] : [{ type: 'snapshot' as const, snapshot }]),
-      ...(who === undefined ? [] : [{ type: 'who' as const, who }]),
+      ...(userIdentity === undefined ? [] : [{ type: 'user' as const, userIdentity }]),
       ...[...this.pushes.values()].map((push) => ({ type: 'push' as const, push })),
       ...[...this.rejected.values()].map((edit) => ({ type: 'rejected' as const, edit })),
       ...this.drafts.values(),
@@ -189,16 +189,3 @@ export class Contents {
     this.done.add(id);
   }
 }
-
-/** The state of a draft, as other windows and later pages get it. */
-export interface DraftMessage extends DraftState {
-  shared: SharedRevision;
-  state: Draft['state'];
-  /** The id of the draft in which this one is nested. */
-  parent: string | undefined;
-  invalid: readonly (readonly [path: string, error: ValidationError])[];
-  rejection: Rejection | undefined;
-}
-
-/** A closed draft has no content. */
-export type StoredDraft = Pick<DraftMessage, 'shared' | 'state'> & Partial<DraftMessage>;

@@ -4,7 +4,7 @@ import { StoreError } from '../errors.js';
 import { mutationOf } from '../store/rejected.js';
 import { Http } from '../sync/http.js';
 import { within } from '../sync/timeouts.js';
-import { platform as world } from '../sync/platform.js';
+import { createPlatform } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
 import { chooseCopy, sharesUrl, type CopyIdentity } from './copy-identity.js';
@@ -24,7 +24,7 @@ export async function deviceCopy(
   options: Partial<Pick<OpenOptions, 'url' | 'token' | 'device' | 'project'>>,
   overrides: Partial<DevicePlatform> = {},
 ): Promise<DeviceCopy> {
-  const platform: DevicePlatform = world(overrides);
+  const platform: DevicePlatform = createPlatform(overrides);
   // Loaded on demand, like in `openStore`.
   const { channelOf, ownWorker, userOf } = await import('./device.js');
   const http = new Http(new Servers(options.url), platform.fetch, tokenOf(options.token, platform.timers));

@@ -63,7 +63,7 @@ export interface StoredProject {
   snapshot?: SnapshotFile & { bytes: Uint8Array<ArrayBuffer> };
   /** Messages of the server with the commits after the snapshot. */
   commits: string[];
-  who?: Identity;
+  userIdentity?: Identity;
   pushes: StoredPush[];
   /** Unanswered mutations of windows that are open. */
   others: StoredPush[];

@@ -169,7 +169,7 @@ export class DeviceStore {
   }
 
   private async stored(storage: Status['storage']): Promise<StoredProject> {
-    const { snapshot, who, pushes, others, rejected, openDrafts, commitMessages } = this.contents;
+    const { snapshot, userIdentity, pushes, others, rejected, openDrafts, commitMessages } = this.contents;
     const steps = this.files && (await readNewest<StoredSteps>(this.files, STEPS));
     const edits = {
       storage,
@@ -177,7 +177,7 @@ export class DeviceStore {
       others: [...others.values()],
       rejected: [...rejected.values()],
       drafts: openDrafts,
-      ...(who === undefined ? {} : { who }),
+      ...(userIdentity === undefined ? {} : { userIdentity }),
       ...(steps === undefined ? {} : { steps }),
     };
     // Another window may have stored the project that has the same name now.
@@ -281,10 +281,10 @@ export class DeviceStore {
   /** Begins a new log with the contents of all logs, then deletes the files that it replaces. */
   private async compact(): Promise<void> {
     if (this.files === undefined) return;
-    const { who } = this.contents;
+    const { userIdentity } = this.contents;
     await this.readAll(this.files);
     // The other windows may have been frozen when the rights changed.
-    this.contents.who = who ?? this.contents.who;
+    this.contents.userIdentity = userIdentity ?? this.contents.userIdentity;
     await this.storeIdentity(this.files);
     const name = await this.newName(this.files, LOG);
     const bytes = encodeRecords(this.contents.compact());

@@ -118,24 +118,24 @@ export class Device implements Journal {
   }
 
   /** Throws StoreError if the server has answered another user. */
-  mustAccept(who: Identity): void {
-    if (!this.accepts(who))
+  mustAccept(identity: Identity): void {
+    if (!this.accepts(identity))
       throw new StoreError(
         'foreign_client',
-        `the copy on the device is not that of ${who.user}, who is logged in; open the project again, with \`device: { user: '${who.user}' }\``,
+        `the copy on the device is not that of ${identity.user}, who is logged in; open the project again, with \`device: { user: '${identity.user}' }\``,
       );
   }
 
   /** The stored project with all commits; undefined if there is none that can be used. */
   async load(engine: () => Promise<Engine>): Promise<OpenedProject | undefined> {
-    const { snapshot, commits, who = {} } = this.stored;
+    const { snapshot, commits, userIdentity = {} } = this.stored;
     if (snapshot === undefined) return undefined;
     const started = await engine();
     let loaded: LoadedProject | undefined;
     try {
       loaded = LoadedProject.load(started, snapshot.bytes, snapshot.project);
       loaded.catchUp(commits);
-      return { loaded, who };
+      return { loaded, identity: userIdentity };
     } catch (error) {
       report(error);
       loaded?.core.close();
@@ -188,8 +188,8 @@ export class Device implements Journal {
     this.port.send({ type: 'snapshot', snapshot: { project, epoch, version }, bytes }, [bytes.buffer]);
   }
 
-  storeRights(who: Identity): void {
-    this.record({ type: 'who', who });
+  storeRights(identity: Identity): void {
+    this.record({ type: 'user', userIdentity: identity });
   }
 
   /** `text`: a message of the server. */

@@ -8,7 +8,7 @@
  */
 import type { MutationId, Presence, Tree } from '../api.js';
 import type { LiveStore } from '../store/store.js';
-import { Alarms } from '../sync/alarms.js';
+import { NamedTimers } from '../sync/named-timers.js';
 import type { Platform, Socket } from '../sync/platform.js';
 import { sender } from '../sync/server-messages.js';
 import { isNewer, type SharedRevision } from '../sync/revision.js';
@@ -58,7 +58,7 @@ export class SharedConnection {
   private mustLead = false;
   private readonly client: string;
   private readonly presence: SharedPresence;
-  private readonly alarms: Alarms;
+  private readonly timers: NamedTimers;
 
   constructor(
     private readonly store: LiveStore,
@@ -66,10 +66,10 @@ export class SharedConnection {
     private readonly post: (message: ConnectionMessage) => void,
   ) {
     this.id = this.client = store.outbox.client;
-    this.alarms = new Alarms(platform.timers);
+    this.timers = new NamedTimers(platform.timers);
     this.presence = new SharedPresence(
       platform.timers,
-      () => store.link.limits.presence,
+      () => store.connection.limits.presence,
       (state) => this.forward(JSON.stringify({ type: 'presence', state })),
     );
   }
@@ -175,7 +175,7 @@ export class SharedConnection {
   }
 
   private receive(session: Session, text: string): void {
-    const { outbox, link } = this.store;
+    const { outbox, connection } = this.store;
     const { type, id, from, code, part, of } = envelopeOf(text);
     if (session.role === 'leader') {
       // A window that lost the election has connected later than this one, or another user has taken the id.
@@ -184,7 +184,7 @@ export class SharedConnection {
         return session.socket.onclose?.({ code: 1000, reason: code });
       }
       // The tokens and rows of the followers may get another answer, so they ask for themselves.
-      if (session.hasFollowers && type === 'rights') return link.reconnect();
+      if (session.hasFollowers && type === 'rights') return connection.reconnect();
       if (session.hasFollowers && type !== 'goodbye' && type !== 'reset')
         this.post({ type: 'from server', claim: this.leader!, text });
     }
@@ -204,7 +204,7 @@ export class SharedConnection {
     const claim = this.ownClaim;
     this.session = undefined;
     this.mustLead = session.role === 'follower';
-    this.alarms.cancelAll();
+    this.timers.cancelAll();
     if (claim !== undefined) {
       this.leader = undefined;
       this.post({ type: 'resigned', claim });
@@ -215,7 +215,7 @@ export class SharedConnection {
   private heartbeat(session: Session): void {
     if (this.leader === undefined || this.missed++ >= MAX_MISSED) return this.changeLeader(undefined);
     this.post({ type: 'heartbeat', wantsOffer: session.role === 'alone' });
-    this.alarms.set('heartbeat', HEARTBEAT, () => this.heartbeat(session));
+    this.timers.set('heartbeat', HEARTBEAT, () => this.heartbeat(session));
   }
 
   private announce(withOffer = false): void {
@@ -250,7 +250,8 @@ export class SharedConnection {
     this.leader = claim;
     this.id = claim?.id ?? this.id;
     this.missed = 0;
-    if (role === 'leader' || role === 'follower' || (isWelcomed && claim === undefined)) this.store.link.reconnect();
+    if (role === 'leader' || role === 'follower' || (isWelcomed && claim === undefined))
+      this.store.connection.reconnect();
     this.mustLead = false;
   }
 }

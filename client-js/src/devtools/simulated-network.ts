@@ -1,7 +1,7 @@
 /** Delays or cuts the requests and websockets of one store. */
 import type { Unsubscribe } from '../api.js';
 import { Callbacks } from '../callbacks.js';
-import { platform, type Platform, type Socket } from '../sync/platform.js';
+import { createPlatform, type Platform, type Socket } from '../sync/platform.js';
 
 export interface NetworkConditions {
   isOffline: boolean;
@@ -22,7 +22,7 @@ export class SimulatedNetwork {
   private readonly onSet = new Callbacks<[]>();
 
   constructor(overrides: Partial<Platform> = {}) {
-    this.real = platform(overrides);
+    this.real = createPlatform(overrides);
     this.platform = {
       ...overrides,
       socket: (url) => this.socket(url),

@@ -1,7 +1,7 @@
 /** Shows changes from elsewhere, such as another user's draft or a past version, on top of the store's rows. */
 import type { Change, DraftId } from '../core/core-types.js';
 import { toUnapplied } from '../core/core-draft.js';
-import type { Drafts } from '../store/drafts.js';
+import type { Drafts } from './drafts.js';
 
 /** The overlay of the past version that a store shows. Shared texts show it too, unlike other overlays. */
 export const pastOverlays = new WeakMap<Drafts, DraftId | undefined>();

@@ -9,7 +9,7 @@ import type { Change, DraftId } from '../core/core-types.js';
 import { StoreError, invalid } from '../errors.js';
 import { Callbacks } from '../callbacks.js';
 import { internalsOf, type StoreInternals } from '../store/internals.js';
-import { LocalDraft } from '../store/draft.js';
+import { LocalDraft } from './draft.js';
 import { Rights } from '../store/rights.js';
 import { overlay } from './overlay.js';
 

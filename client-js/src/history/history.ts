@@ -4,7 +4,7 @@ import { decodeChange, encodeKey, type WireChange } from '../capture/wire.js';
 import type { Change, Row } from '../core/core-types.js';
 import { type Cell, Real } from '../engine/types.js';
 import { Http, once } from '../sync/http.js';
-import { platform as world, type Platform } from '../sync/platform.js';
+import { createPlatform, type Platform } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
 import type {
@@ -24,7 +24,7 @@ import type {
 
 /** Gives access to the history of a project. */
 export function createHistory(options: HistoryOptions, overrides: Partial<Platform> = {}): History {
-  const platform = world(overrides);
+  const platform = createPlatform(overrides);
   return new ServerHistory(
     options,
     new Http(new Servers(options.url), platform.fetch, tokenOf(options.token, platform.timers)),

@@ -20,7 +20,7 @@ import { LoadedProject } from '../store/loaded.js';
 import { openStoreOn } from '../store/open-store.js';
 import type { LiveStore } from '../store/store.js';
 import { Http } from '../sync/http.js';
-import { platform as world, type Platform } from '../sync/platform.js';
+import { createPlatform, type Platform } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
 import { nestedRows, relatedRows, statementsFor, withParents, type Lookup } from './lookups.js';
@@ -39,7 +39,7 @@ const MAX_ROWS = 20_000;
 const rowId = (table: string, key: Key): string => table + keyText(key);
 
 export async function openPartialStore(options: Options, overrides: Partial<Platform> = {}): Promise<PartialStore> {
-  const { fetch, timers } = world(overrides);
+  const { fetch, timers } = createPlatform(overrides);
   const server = serverOf(options, fetch, timers);
   const engine = await (await import('../engine/sqlite-wasm.js')).sqliteWasm();
   // The user's rights arrive with the websocket's `welcome`.

@@ -8,7 +8,7 @@ import { cellSql, rowsSql } from '../contract/read-statements.js';
 import type { BranchPlace, LeafPlace, Place } from './place.js';
 
 /** The parts of a loaded project that reading needs. */
-export interface RowSource {
+export interface RowReader {
   all(sql: string, params?: Value[]): Value[][];
   get(sql: string, params?: Value[]): Value[] | undefined;
 }
@@ -19,7 +19,7 @@ export interface Item {
   tree: Tree;
 }
 
-export function readPlace(db: RowSource, place: Place): Tree | undefined {
+export function readPlace(db: RowReader, place: Place): Tree | undefined {
   if (place.kind === 'leaf') return readLeaf(db, place);
   if (place.kind === 'branch') return readBranch(db, place);
   if (place.kind === 'row') return readItems(db, place.table, place.key)[0]?.tree;
@@ -27,7 +27,7 @@ export function readPlace(db: RowSource, place: Place): Tree | undefined {
   return Object.freeze(readItems(db, place.table, place.parent).map((item) => item.tree)) as Tree;
 }
 
-function readLeaf(db: RowSource, place: LeafPlace): Tree | undefined {
+function readLeaf(db: RowReader, place: LeafPlace): Tree | undefined {
   const found = db.get(cellSql(place.table, place.node), place.key);
   if (found === undefined) return undefined;
   const cell = found[0]!;
@@ -36,16 +36,16 @@ function readLeaf(db: RowSource, place: LeafPlace): Tree | undefined {
 }
 
 /** Only the innermost object matters: if it exists, those around it do, too. */
-function isAbsent(db: RowSource, place: { table: Table; key: Key }, sparse: Branch[]): boolean {
+function isAbsent(db: RowReader, place: { table: Table; key: Key }, sparse: Branch[]): boolean {
   const row = readRow(db, place.table, place.key);
   return row === undefined || isBlank(sparse.at(-1)!, row);
 }
 
-export function readRow(db: RowSource, table: Table, key: Key): Value[] | undefined {
+export function readRow(db: RowReader, table: Table, key: Key): Value[] | undefined {
   return db.get(rowsSql(table, table.key.length), key);
 }
 
-function readBranch(db: RowSource, place: BranchPlace): Tree | undefined {
+function readBranch(db: RowReader, place: BranchPlace): Tree | undefined {
   const row = readRow(db, place.table, place.key);
   if (row === undefined || place.sparse.some((branch) => branch !== place.node && isBlank(branch, row)))
     return undefined;
@@ -53,7 +53,7 @@ function readBranch(db: RowSource, place: BranchPlace): Tree | undefined {
 }
 
 /** The rows whose key begins with `prefix`, as trees, each parent's list in order. */
-export function readItems(db: RowSource, table: Table, prefix: Key): Item[] {
+export function readItems(db: RowReader, table: Table, prefix: Key): Item[] {
   const rows = db.all(rowsSql(table, prefix.length), prefix);
   if (rows.length === 0) return [];
   const nested = new Map(

@@ -1,10 +1,10 @@
 /** What writing trees needs from the database. */
 import type { Operation } from '../core/core-types.js';
-import type { RowSource } from './read-tree.js';
+import type { RowReader } from './read-tree.js';
 
 /** Where changes are written, and what is read on the way. */
 export interface Target {
-  db: RowSource;
+  db: RowReader;
   apply(operation: Operation): void;
   /** Creates a key for a list with hidden keys. */
   newId(): string;

@@ -8,7 +8,7 @@ import { isObject, pointerOf, spread, storeLeaf, type Mode, type RowWrite } from
 import { StoreError, invalid, notFound } from '../errors.js';
 import { arrange } from './order.js';
 import { maxOrderLength, orderIn, assignOrder, valueAt } from './list-position.js';
-import { readRow, type RowSource } from './read-tree.js';
+import { readRow, type RowReader } from './read-tree.js';
 import type { LeafPlace, Place } from './place.js';
 import type { Target } from './target.js';
 
@@ -109,7 +109,7 @@ function replaceList(to: Target, table: Table, parent: Key, items: Tree[]): void
   }
 }
 
-function readExisting(db: RowSource, table: Table, parent: Key): Map<string, ExistingRow> {
+function readExisting(db: RowReader, table: Table, parent: Key): Map<string, ExistingRow> {
   const order = table.order === undefined ? undefined : table.columns.indexOf(table.order);
   const rows = db.all(rowsSql(table, parent.length), parent);
   return new Map(

@@ -4,7 +4,7 @@ import { keyText } from '../capture/wire.js';
 import { keysSql } from '../contract/read-statements.js';
 import { keySegment } from '../paths/key.js';
 import type { ListPlace } from '../paths/place.js';
-import { readItems, readPlace, type RowSource } from '../paths/read-tree.js';
+import { readItems, readPlace, type RowReader } from '../paths/read-tree.js';
 import { merge, mergeList } from './difference.js';
 import { wholeTable } from './path-watch.js';
 import type { TouchedRow, Scope, WatchUpdate, Watch } from './watch.js';
@@ -18,7 +18,7 @@ export class ListWatch implements Watch {
   private positions = new Map<string, number>();
 
   constructor(
-    db: RowSource,
+    db: RowReader,
     readonly id: string,
     private readonly place: ListPlace,
   ) {
@@ -35,7 +35,7 @@ export class ListWatch implements Watch {
     this.value = before.value;
   }
 
-  poll(db: RowSource, hits: readonly TouchedRow[] | undefined): WatchUpdate | undefined {
+  poll(db: RowReader, hits: readonly TouchedRow[] | undefined): WatchUpdate | undefined {
     const rows = hits && this.value ? this.rowsOf(hits) : undefined;
     const paths: string[] = [];
     const now =
@@ -63,7 +63,7 @@ export class ListWatch implements Watch {
     return rows;
   }
 
-  private readAll(db: RowSource, paths: string[]): Tree[] | undefined {
+  private readAll(db: RowReader, paths: string[]): Tree[] | undefined {
     const now = readPlace(db, this.place) as Tree[] | undefined;
     if (this.value === undefined && now === undefined) return undefined;
     const merged =
@@ -75,7 +75,7 @@ export class ListWatch implements Watch {
     return merged;
   }
 
-  private readRows(db: RowSource, rows: Map<string, { key: Key; moved: boolean }>, paths: string[]): Tree[] {
+  private readRows(db: RowReader, rows: Map<string, { key: Key; moved: boolean }>, paths: string[]): Tree[] {
     const { table, path } = this.place;
     const items = new Map<string, Tree>();
     for (const [id, { key }] of rows) {
@@ -93,7 +93,7 @@ export class ListWatch implements Watch {
   }
 
   /** Sorts the rows into their current order in the database. */
-  private arrange(db: RowSource, items: Map<string, Tree>, paths: string[]): Tree[] {
+  private arrange(db: RowReader, items: Map<string, Tree>, paths: string[]): Tree[] {
     const before = this.positions;
     const differs = paths.length > 0;
     this.index(db, this.value);
@@ -105,7 +105,7 @@ export class ListWatch implements Watch {
     return moved || differs ? (Object.freeze(list) as Tree[]) : this.value!;
   }
 
-  private index(db: RowSource, value: Tree[] | undefined): void {
+  private index(db: RowReader, value: Tree[] | undefined): void {
     this.positions = new Map();
     if (value === undefined) return;
     const keys = db.all(keysSql(this.place.table, this.place.parent.length), this.place.parent);

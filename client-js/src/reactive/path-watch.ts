@@ -4,7 +4,7 @@ import type { Branch, List, Table } from '../contract/model.js';
 import { freeze } from '../contract/rows-to-trees.js';
 import type { Key } from '../api.js';
 import type { BranchPlace, LeafPlace, RowPlace } from '../paths/place.js';
-import { readPlace, type RowSource } from '../paths/read-tree.js';
+import { readPlace, type RowReader } from '../paths/read-tree.js';
 import { merge } from './difference.js';
 import type { Scope, WatchUpdate, Watch } from './watch.js';
 
@@ -13,7 +13,7 @@ export class PathWatch implements Watch {
   value: Tree | undefined;
 
   constructor(
-    db: RowSource,
+    db: RowReader,
     readonly id: string,
     private readonly place: LeafPlace | BranchPlace | RowPlace,
   ) {
@@ -25,7 +25,7 @@ export class PathWatch implements Watch {
     this.value = before.value;
   }
 
-  poll(db: RowSource): WatchUpdate | undefined {
+  poll(db: RowReader): WatchUpdate | undefined {
     const paths: string[] = [];
     const now = merge(this.place.node, this.value, readPlace(db, this.place), this.place.path, paths);
     if (now === this.value) return undefined;

@@ -7,7 +7,7 @@
  */
 import type { ChangeInfo, Unsubscribe } from '../api.js';
 import { report } from '../errors.js';
-import type { RowSource } from '../paths/read-tree.js';
+import type { RowReader } from '../paths/read-tree.js';
 import { Scopes } from './scopes.js';
 import type { TouchedRow, Watch } from './watch.js';
 
@@ -57,7 +57,7 @@ export class Reactive {
   }
 
   /** Updates all watches that depend on the changes and calls their subscribers if they differ. */
-  notify(db: RowSource, hits: Iterable<TouchedRow>, describe: DescribeChange): void {
+  notify(db: RowReader, hits: Iterable<TouchedRow>, describe: DescribeChange): void {
     if (this.observed.size === 0) return;
     const affected = new Map<Watch, TouchedRow[]>();
     for (const hit of hits) this.scopes.collect(hit, affected);
@@ -66,7 +66,7 @@ export class Reactive {
   }
 
   /** Updates everything after a reload or a contract upgrade. `renew` creates each watch again. */
-  renew(db: RowSource, renew: (id: string) => Watch | undefined, describe: DescribeChange): void {
+  renew(db: RowReader, renew: (id: string) => Watch | undefined, describe: DescribeChange): void {
     this.scopes.clear();
     for (const observed of this.observed.values()) {
       const fresh = guarded(() => renew(observed.watch.id));
@@ -107,7 +107,7 @@ export class Reactive {
     this.scopes.delete(watch);
   }
 
-  private poll(watch: Watch, db: RowSource, hits: readonly TouchedRow[] | undefined, describe: DescribeChange): void {
+  private poll(watch: Watch, db: RowReader, hits: readonly TouchedRow[] | undefined, describe: DescribeChange): void {
     const observed = this.byWatch.get(watch)!;
     const update = guarded(() => this.run(observed, 'read', () => watch.poll(db, hits)));
     if (update === undefined) return;

@@ -1,6 +1,6 @@
 /** Watches a very long list: reports which rows have changed, without reading or storing them. */
 import type { ListPlace } from '../paths/place.js';
-import type { RowSource } from '../paths/read-tree.js';
+import type { RowReader } from '../paths/read-tree.js';
 import { keySegment } from '../paths/key.js';
 import { wholeTable } from './path-watch.js';
 import type { TouchedRow, Scope, WatchUpdate, Watch } from './watch.js';
@@ -19,7 +19,7 @@ export class RowsWatch implements Watch {
   /** There is nothing to take over: after a reload, any row may differ. */
   inherit(): void {}
 
-  poll(_db: RowSource, hits: readonly TouchedRow[] | undefined): WatchUpdate {
+  poll(_db: RowReader, hits: readonly TouchedRow[] | undefined): WatchUpdate {
     const paths = hits === undefined ? [this.place.path] : [...new Set(hits.map((hit) => this.pathOf(hit)))];
     return { value: undefined, paths };
   }

@@ -1,6 +1,6 @@
 /** A watch knows which values it depends on, what it last reported, and how to read it again. */
 import type { Key } from '../api.js';
-import type { RowSource } from '../paths/read-tree.js';
+import type { RowReader } from '../paths/read-tree.js';
 
 /** The values that a watch depends on, in rows whose key begins with `prefix`. */
 export interface Scope {
@@ -31,5 +31,5 @@ export interface Watch {
   /** Takes over the last value of another watch for the same place. */
   inherit(before: Watch): void;
   /** Reads the value again; returns undefined if nothing differs. If `hits` is undefined, anything may have changed. */
-  poll(db: RowSource, hits: readonly TouchedRow[] | undefined): WatchUpdate | undefined;
+  poll(db: RowReader, hits: readonly TouchedRow[] | undefined): WatchUpdate | undefined;
 }

@@ -1,14 +1,14 @@
 /** The search API over HTTP. A separate module, so that pages that do not use it do not load it. */
 import { decodeKey } from '../capture/wire.js';
 import { Http, once } from '../sync/http.js';
-import { platform as world, type Platform } from '../sync/platform.js';
+import { createPlatform, type Platform } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
 import type { Hit, Hits, Search, SearchTarget } from './search-api.js';
 
 /** Returns a search function for a project. */
 export function createSearch(where: SearchTarget, overrides: Partial<Platform> = {}): Search {
-  const { fetch, timers } = world(overrides);
+  const { fetch, timers } = createPlatform(overrides);
   const http = new Http(new Servers(where.url), fetch, tokenOf(where.token, timers));
   const id = once(() => http.project(where));
   return async (text, { table, within, limit, version } = {}) => {

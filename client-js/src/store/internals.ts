@@ -5,7 +5,7 @@ import type { Change, ServerCommit, Writer } from '../core/core-types.js';
 import { StoreError } from '../errors.js';
 import type { Reactive } from '../reactive/reactive.js';
 import type { StoredPush } from '../sync/outbox.js';
-import type { Drafts } from './drafts.js';
+import type { Drafts } from '../drafts/drafts.js';
 import type { LoadedProject } from './loaded.js';
 import type { LiveStore, WindowChannel } from './store.js';
 import type { AddedMutation } from './writing.js';
@@ -37,7 +37,7 @@ export interface StoreInternals {
   /** Called with rollbacks and merges by any client. */
   onRestored(callback: (commit: ServerCommit) => void): Unsubscribe;
   /** Calls `act` as soon as the changefeed has reached a version. */
-  since(version: number, act: () => void): void;
+  atVersion(version: number, act: () => void): void;
   /** Only with `device`. */
   readonly channel: WindowChannel | undefined;
 }
@@ -70,7 +70,7 @@ export function internalsOf(store: Store): StoreInternals {
     onWritten: (callback) => live.writing.onWritten.add(callback),
     onOwn: (callback) => live.onOwn.add(callback),
     onRestored: (callback) => live.onRestored.add(callback),
-    since: (version, act) => live.since(version, act),
+    atVersion: (version, act) => live.atVersion(version, act),
     channel: live.channel,
   };
 }

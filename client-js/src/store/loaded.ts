@@ -11,7 +11,7 @@ import { StoreError, attempt } from '../errors.js';
 import { readPlace } from '../paths/read-tree.js';
 import { Paths, type Place } from '../paths/place.js';
 import { readCommits, type Identity } from '../sync/server-messages.js';
-import { EditRules } from '../validate/edit.js';
+import { EditValidator } from '../validate/edit.js';
 import { loadPatternEngine } from '../validate/patterns.js';
 
 const POSITION = 'SELECT project FROM main."_sharelite" WHERE id=1';
@@ -21,7 +21,7 @@ export class LoadedProject {
   readonly core: Core;
   contract!: Contract;
   paths!: Paths;
-  rules!: EditRules;
+  validator!: EditValidator;
   /** The contracts that the page has seen before, newest first, and the one that it was written for. */
   private earlier: readonly Contract[] = [];
   private pinned: Contract | undefined;
@@ -90,7 +90,7 @@ export class LoadedProject {
     // `openStore` waits for this. If an upgrade brings the first pattern, only the server checks it for a moment.
     void loadPatternEngine(this.contract.document);
     // Validation needs a model that `pinContract` does not change.
-    this.rules = new EditRules(readContract(this.contract.document, hash));
+    this.validator = new EditValidator(readContract(this.contract.document, hash));
   }
 
   /** Applies commits from messages of the server, which may overlap. */
@@ -127,5 +127,5 @@ export class LoadedProject {
 /** A project that was downloaded or read from the device. */
 export interface OpenedProject {
   loaded: LoadedProject;
-  who: Identity;
+  identity: Identity;
 }

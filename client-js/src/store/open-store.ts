@@ -10,10 +10,10 @@ import type { Engine } from '../engine/types.js';
 import { StoreError, report } from '../errors.js';
 import { Backoff } from '../sync/backoff.js';
 import { Http } from '../sync/http.js';
-import { Link, type LinkHooks } from '../sync/link.js';
+import { ServerConnection, type ConnectionListener } from '../sync/connection.js';
 import { Outbox } from '../sync/outbox.js';
 import { ENGINE_WITHIN, within } from '../sync/timeouts.js';
-import { platform as world, type Platform } from '../sync/platform.js';
+import { createPlatform, type Platform } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
 import { waitForPatternEngine } from '../validate/patterns.js';
@@ -23,7 +23,7 @@ import type { DevicePlatform } from '../device/device-platform.js';
 
 /** Like `openStore`, with your own WebSocket, `fetch` or timers. Tests and Node use it. */
 export async function openStoreOn(options: OpenOptions, overrides: Partial<DevicePlatform> = {}): Promise<Store> {
-  const platform = world(overrides);
+  const platform = createPlatform(overrides);
   const servers = new Servers(options.url);
   const token = tokenOf(options.token, platform.timers);
   const http = new Http(servers, platform.fetch, token);
@@ -37,25 +37,32 @@ export async function openStoreOn(options: OpenOptions, overrides: Partial<Devic
   const device = await devices?.openDevice(options, http, client, platform);
   try {
     const download = async (id: string): Promise<OpenedProject> => {
-      const { bytes, who } = await http.file(id);
-      device?.mustAccept(who);
+      const { bytes, identity } = await http.file(id);
+      device?.mustAccept(identity);
       const loaded = LoadedProject.load(await engine(), bytes, id);
-      device?.storeRights(who);
+      device?.storeRights(identity);
       device?.storeFile(loaded, bytes);
-      return { loaded, who };
+      return { loaded, identity };
     };
     const stored = await device?.load(engine);
-    const { loaded, who } = stored ?? (await download(device?.currentId ?? (await http.project(options))));
+    const { loaded, identity } = stored ?? (await download(device?.currentId ?? (await http.project(options))));
     await waitForPatternEngine(loaded.contract.document, platform.timers);
     const { project } = loaded;
     const outbox = new Outbox(client, project, device);
-    const store = new LiveStore(loaded, (await engine()).name, outbox, platform, who);
+    const store = new LiveStore(loaded, (await engine()).name, outbox, platform, identity);
     const reload = new Reload(store, () => download(project), platform);
     const place = { servers, project, renewable: typeof options.token !== 'string' };
     const socket = device?.connect(store) ?? platform.socket;
-    store.link = new Link({ ...platform, socket }, place, token, http, outbox, hooks(store, reload, device));
+    store.connection = new ServerConnection(
+      { ...platform, socket },
+      place,
+      token,
+      http,
+      outbox,
+      hooks(store, reload, device),
+    );
     device?.follow(store, async () => (await download(project)).loaded.core.close());
-    store.link.start();
+    store.connection.start();
     if (stored) {
       void checkProjectName(project, options, http, store);
       await devices?.waitForCurrentContract(store, options, http, platform.timers);
@@ -71,7 +78,7 @@ export async function openStoreOn(options: OpenOptions, overrides: Partial<Devic
 async function checkProjectName(project: string, options: OpenOptions, http: Http, store: LiveStore): Promise<void> {
   const found = await http.project(options).catch(() => project);
   if (found === project || store.closed) return;
-  store.link.pause();
+  store.connection.pause();
   store.state('offline', {
     code: 'not_found',
     message: `the name ${options.project} now belongs to another project; open it again`,
@@ -84,13 +91,13 @@ async function startEngine({ engine, wasmUrl }: OpenOptions): Promise<Engine> {
   return sqliteWasm(options);
 }
 
-function hooks(store: LiveStore, reload: Reload, device: Device | undefined): LinkHooks {
+function hooks(store: LiveStore, reload: Reload, device: Device | undefined): ConnectionListener {
   return {
     position: () => store.position(),
-    accepts: (who) => device?.accepts(who) ?? true,
-    welcome: (who) => {
-      store.welcome(who);
-      device?.storeRights(who);
+    accepts: (identity) => device?.accepts(identity) ?? true,
+    welcome: (identity) => {
+      store.welcome(identity);
+      device?.storeRights(identity);
     },
     commits: (commits, digest, text) => {
       store.commits(commits, digest);
@@ -140,7 +147,7 @@ class Reload {
         if (this.store.closed) return loaded.core.close();
         this.store.replace(loaded);
         // A subscriber may have closed the store.
-        if (!this.store.closed) this.store.link.start();
+        if (!this.store.closed) this.store.connection.start();
         return;
       } catch (error) {
         if (this.store.closed) return;

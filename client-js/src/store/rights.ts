@@ -19,17 +19,17 @@ type CellValues = (table: Table, key: Key, column: string) => Value[];
 export class Rights {
   constructor(
     private readonly loaded: LoadedProject,
-    private readonly who: Identity,
+    private readonly identity: Identity,
   ) {}
 
   /** Whether the user may write anything. */
   get any(): boolean {
-    return this.who.role !== 'reader' || this.edits.length > 0;
+    return this.identity.role !== 'reader' || this.edits.length > 0;
   }
 
   /** Whether the user may write at a place: add rows to a list, delete a row or change a property. */
   at(place: Place): boolean {
-    if (this.who.role !== 'reader') return true;
+    if (this.identity.role !== 'reader') return true;
     const current: CellValues = (...cell) => this.current(...cell);
     if (place.kind === 'list') return this.allows(place.table, place.parent, undefined, current);
     return this.allows(
@@ -42,7 +42,7 @@ export class Rights {
 
   /** Throws StoreError `forbidden` with all forbidden places. `changes` has at most one change per row. */
   check(changes: readonly Change[]): void {
-    if (this.who.role !== 'reader') return;
+    if (this.identity.role !== 'reader') return;
     const rows = new Map(changes.map((change) => [idOf(change), change]));
     const valuesOf: CellValues = (table, key, column) =>
       changedValues(rows.get(idOf(['u', table.name, key])), column) ?? this.current(table, key, column);
@@ -74,11 +74,11 @@ export class Rights {
     const owned = this.edits.find((edit) => isWithin(place, edit.split('@')[0]!));
     return owned === undefined
       ? `you may not write ${place} here`
-      : `in ${place} you may write only where ${owned.split('@')[1]} is ${this.who.user}`;
+      : `in ${place} you may write only where ${owned.split('@')[1]} is ${this.identity.user}`;
   }
 
   private get edits(): readonly string[] {
-    return this.who.edits ?? [];
+    return this.identity.edits ?? [];
   }
 
   /** Whether the owner property has the user's name both before and after the change. */
@@ -88,8 +88,8 @@ export class Rights {
     if (key.length < table.key.length) return true; // it can still be set when the row is inserted
     const at = table.key.indexOf(owner);
     return at >= 0
-      ? key[at] === this.who.user
-      : valuesOf(table, key, owner).every((cell) => showLeaf(node, cell) === this.who.user);
+      ? key[at] === this.identity.user
+      : valuesOf(table, key, owner).every((cell) => showLeaf(node, cell) === this.identity.user);
   }
 
   /** The table that a path belongs to. */

@@ -28,14 +28,14 @@ import { withPaths } from '../paths/error-paths.js';
 import { changedPaths } from '../paths/build-paths.js';
 import type { DescribeChange } from '../reactive/reactive.js';
 import { Subscriptions, type PathCallback, type QueryCallback, type RowsCallback } from '../reactive/subscriptions.js';
-import type { Link } from '../sync/link.js';
+import type { ServerConnection } from '../sync/connection.js';
 import type { Accepted, Answer, Identity } from '../sync/server-messages.js';
 import type { Outbox, StoredPush } from '../sync/outbox.js';
 import type { Platform } from '../sync/platform.js';
 import { mustFit } from '../sync/text.js';
 import { memo } from '../memo.js';
 import { Callbacks } from '../callbacks.js';
-import { Drafts } from './drafts.js';
+import { Drafts } from '../drafts/drafts.js';
 import type { LoadedProject } from './loaded.js';
 import { StorePresence } from './presence.js';
 import { query, rejectWriting } from '../reactive/queries.js';
@@ -78,7 +78,7 @@ export class LiveStore implements Store {
   private waiting: { version: number; act: () => void }[] = [];
   private reported: Pick<Status, 'connection' | 'error' | 'storage'> & Identity;
   /** Set by `open.ts`, which creates both objects. */
-  link!: Link;
+  connection!: ServerConnection;
   /** Set if the project is kept on the device. */
   channel: WindowChannel | undefined;
 
@@ -87,9 +87,9 @@ export class LiveStore implements Store {
     private readonly engine: string,
     readonly outbox: Outbox,
     readonly platform: Platform,
-    who: Identity,
+    identity: Identity,
   ) {
-    this.reported = { connection: 'connecting', storage: 'memory', ...who };
+    this.reported = { connection: 'connecting', storage: 'memory', ...identity };
     this.subscriptions = new Subscriptions(
       () => this.loaded,
       (fn) => platform.frame(fn),
@@ -97,8 +97,8 @@ export class LiveStore implements Store {
     this.writing = new WritePath(this, outbox);
     this.rejected = new Rejected(this);
     this.localDrafts = new Drafts(this);
-    const sendMessage = (message: Record<string, unknown>): boolean => this.link.sendMessage(message);
-    this.presence = new StorePresence(platform.timers, outbox.own, sendMessage, () => this.link.limits.presence);
+    const sendMessage = (message: Record<string, unknown>): boolean => this.connection.sendMessage(message);
+    this.presence = new StorePresence(platform.timers, outbox.own, sendMessage, () => this.connection.limits.presence);
     // Installing the triggers takes long for wide tables, and would otherwise delay the first edit.
     platform.idle(() => {
       if (this.canWrite()) this.loaded.core.prepareCapture();
@@ -186,8 +186,8 @@ export class LiveStore implements Store {
   signal(topic: string, data: unknown): void {
     this.writing.mustBeOpen();
     const message = { type: 'signal', topic, data: data ?? null };
-    mustFit('signal', message, this.link.limits.signal);
-    this.link.sendMessage(message);
+    mustFit('signal', message, this.connection.limits.signal);
+    this.connection.sendMessage(message);
   }
 
   onSignal(topic: string, callback: (data: unknown, from: string, by: Sender) => void): Unsubscribe {
@@ -215,7 +215,7 @@ export class LiveStore implements Store {
     if (this.closed) return;
     this.writing.mustNotBeWriting();
     this.localDrafts.leaving.emit();
-    this.link.pause();
+    this.connection.pause();
     this.presence.close();
     this.subscriptions.clear();
     this.topics.clear();
@@ -245,7 +245,7 @@ export class LiveStore implements Store {
   }
 
   added(): void {
-    this.link.flush();
+    this.connection.flush();
     if (this.onStatus.size > 0) this.onStatus.emit(this.status);
   }
 
@@ -280,7 +280,7 @@ export class LiveStore implements Store {
     });
     if (fresh.length > 0) {
       this.rebased(this.loaded.core.restore(pending), () => ({ origin: elsewhere ? 'remote' : 'load' }));
-      this.link.flush();
+      this.connection.flush();
       this.onStatus.emit(this.status);
     }
     return fresh;
@@ -288,17 +288,17 @@ export class LiveStore implements Store {
 
   takeOver(ids: readonly Sent['id'][]): void {
     this.outbox.takeOver(ids);
-    this.link.flush();
+    this.connection.flush();
   }
 
   /** Another window was told that a mutation was rejected or changed nothing. */
   answeredElsewhere(id: Sent['id'], version: number): void {
-    this.since(version, () => {
+    this.atVersion(version, () => {
       // This window gets answers of its own to the mutations that it has made.
       if (!this.outbox.isElsewhere(id)) return;
       this.outbox.answer({ kind: 'no_op', id, version });
       this.rebased(this.loaded.core.receive([], [id]), () => ({ origin: 'rebase' }));
-      this.link.flush();
+      this.connection.flush();
       this.onStatus.emit(this.status);
     });
   }
@@ -311,8 +311,8 @@ export class LiveStore implements Store {
     return { cursor, digest, epoch, contract: contract.hash };
   }
 
-  welcome(who: Identity): void {
-    this.reported = { ...this.reported, ...who };
+  welcome(identity: Identity): void {
+    this.reported = { ...this.reported, ...identity };
     this.onStatus.emit(this.status);
     this.presence.welcome();
   }
@@ -353,7 +353,7 @@ export class LiveStore implements Store {
     // A subscriber may have closed the store before this action was due.
     if (this.closed) return;
     if (answer.kind === 'rejected') return this.reject(answer);
-    if (answer.version > this.loaded.core.version) return this.since(answer.version, () => this.answered(answer));
+    if (answer.version > this.loaded.core.version) return this.atVersion(answer.version, () => this.answered(answer));
     if (!this.accept(answer) || this.closed) return;
     this.rebased(this.loaded.core.receive([], [answer.id]), () => ({ origin: 'rebase' }));
     this.onStatus.emit(this.status);
@@ -409,7 +409,7 @@ export class LiveStore implements Store {
   }
 
   /** Calls `act` as soon as the changefeed has reached a version. */
-  since(version: number, act: () => void): void {
+  atVersion(version: number, act: () => void): void {
     this.waiting.push({ version, act });
     this.runDue();
   }

@@ -53,13 +53,13 @@ export class WritePath {
     this.mustBeWritable(options);
     const {
       rights,
-      loaded: { core, contract, rules, db },
+      loaded: { core, contract, validator, db },
     } = this.host;
     let body: string | undefined;
     const edited = this.guarded(() =>
       edit(({ changes, touched }) => {
         rights.check(changes);
-        rules.check(db, touched);
+        validator.check(db, touched);
         if (changes.length > 0 || options.expect?.length)
           body = textOf(pushBody(contract.stamp, changes, core.tables, options));
       }),

@@ -4,7 +4,7 @@
 import type { OpenOptions } from '../api.js';
 import { skippedOf } from '../capture/wire.js';
 import { StoreError } from '../errors.js';
-import { identity, readRejection, type Accepted, type Identity } from './server-messages.js';
+import { readIdentity, readRejection, type Accepted, type Identity } from './server-messages.js';
 import type { Fetch } from './platform.js';
 import type { Servers } from './servers.js';
 
@@ -43,11 +43,11 @@ export class Http {
   }
 
   /** Loads the whole database. The file contains its version; the header only repeats it. */
-  async file(project: string): Promise<{ bytes: Uint8Array<ArrayBuffer>; who: Identity }> {
+  async file(project: string): Promise<{ bytes: Uint8Array<ArrayBuffer>; identity: Identity }> {
     return this.request('GET', `/projects/${encodeURIComponent(project)}/db`, async (response) => {
       const rights = JSON.parse(response.headers.get('sharelite-rights') ?? '{}') as Json;
       const bytes = new Uint8Array(await response.arrayBuffer());
-      return { bytes, who: identity(rights) };
+      return { bytes, identity: readIdentity(rights) };
     });
   }
 

@@ -49,7 +49,7 @@ export interface Platform {
 
 export const timers: Timers = { now: () => Date.now(), elapsed: () => performance.now(), random: Math.random, after };
 
-export function platform(overrides: Partial<Platform> = {}): Platform {
+export function createPlatform(overrides: Partial<Platform> = {}): Platform {
   const clock = overrides.timers ?? timers;
   return {
     socket: (url) => new WebSocket(url) as unknown as Socket,

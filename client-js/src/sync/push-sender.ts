@@ -3,7 +3,7 @@
  */
 import type { MutationId, Rejection } from '../api.js';
 import { StoreError, report } from '../errors.js';
-import type { Alarms } from './alarms.js';
+import type { NamedTimers } from './named-timers.js';
 import type { Backoff } from './backoff.js';
 import type { Http } from './http.js';
 import { DEFAULT_LIMITS, type Answer, type FromServer, type Limits } from './server-messages.js';
@@ -39,19 +39,19 @@ export class PushSender {
     private readonly wire: Wire,
     private readonly http: Http,
     private readonly project: string,
-    private readonly alarms: Alarms,
+    private readonly timers: NamedTimers,
     private readonly backoff: Backoff,
   ) {}
 
   /** After a reconnect, everything unanswered must be sent again. */
   restart(): void {
-    this.alarms.cancel(RETRY_TIMER);
+    this.timers.cancel(RETRY_TIMER);
     this.outbox.retry();
   }
 
   flush(): void {
     // Mutations after an unprocessed one would be out of order.
-    while (this.wire.live && !this.isPosting && !this.alarms.has(RETRY_TIMER)) {
+    while (this.wire.live && !this.isPosting && !this.timers.has(RETRY_TIMER)) {
       // Leaves one slot free: at its limit, the server stops reading and would not see pings.
       const next = this.outbox.next(Math.max(1, this.limits.in_flight - 1));
       if (next === undefined) return;
@@ -83,7 +83,7 @@ export class PushSender {
 
   private retry(id: MutationId, retryAfter: number): void {
     this.outbox.retry(id);
-    if (!this.alarms.has(RETRY_TIMER)) this.alarms.set(RETRY_TIMER, this.backoff.next(retryAfter), () => this.flush());
+    if (!this.timers.has(RETRY_TIMER)) this.timers.set(RETRY_TIMER, this.backoff.next(retryAfter), () => this.flush());
   }
 
   /** The changefeed may deliver the commit before the request is answered, or if its answer is lost. */

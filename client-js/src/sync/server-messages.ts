@@ -14,7 +14,7 @@ export interface Welcome {
   epoch: string;
   version: number;
   limits: Limits;
-  who: Identity;
+  identity: Identity;
 }
 
 /** The authenticated user and their rights. */
@@ -52,7 +52,7 @@ export type Answer = Accepted | Extract<Outcome, { kind: 'rejected' }>;
 
 export type FromServer =
   | Welcome
-  | { type: 'rights'; who: Identity }
+  | { type: 'rights'; identity: Identity }
   | Part
   | { type: 'commits'; commits: ServerCommit[]; digest: string }
   | { type: 'rejected'; id: MutationId; version: number; rejection: Rejection; retryAfter: number }
@@ -90,10 +90,10 @@ const READERS: Record<string, (json: Json) => FromServer> = {
       epoch: text(json, 'epoch'),
       version: integer(json, 'version'),
       limits: limits(json.limits),
-      who: identity(json),
+      identity: readIdentity(json),
     };
   },
-  rights: (json) => ({ type: 'rights', who: identity(json) }),
+  rights: (json) => ({ type: 'rights', identity: readIdentity(json) }),
   commits: (json) => {
     if (json.part !== undefined) return part(json);
     return { type: 'commits', ...commitsOf(json) };
@@ -162,7 +162,7 @@ export function readRejection(json: Json): Rejection {
   };
 }
 
-export function identity(json: Json): Identity {
+export function readIdentity(json: Json): Identity {
   return {
     ...(typeof json.user === 'string' ? { user: json.user } : {}),
     ...(Array.isArray(json.edits) ? { edits: json.edits.map(String) } : {}),
@@ -176,8 +176,8 @@ function senders(json: unknown): Record<string, Sender> {
 
 /** Without a valid role, the sender counts as a reader. */
 export function sender(json: unknown): Sender {
-  const who = { role: 'reader' as const, ...(isObject(json) ? identity(json) : {}) };
-  return { ...who, canEdit: who.role !== 'reader' || (who.edits ?? []).length > 0 };
+  const identity = { role: 'reader' as const, ...(isObject(json) ? readIdentity(json) : {}) };
+  return { ...identity, canEdit: identity.role !== 'reader' || (identity.edits ?? []).length > 0 };
 }
 
 function limits(json: unknown): Limits {

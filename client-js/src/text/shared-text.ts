@@ -8,7 +8,7 @@ import { StoreError, attempt, invalid } from '../errors.js';
 import { newId } from '../lists/move.js';
 import type { LeafPlace } from '../paths/place.js';
 import { Callbacks } from '../callbacks.js';
-import type { LocalDraft } from '../store/draft.js';
+import type { LocalDraft } from '../drafts/draft.js';
 import { internalsOf, type StoreInternals } from '../store/internals.js';
 import { compactedId, readContent, writeContent } from './content.js';
 import { droppedNodes, isAutomatic, liveItem, type DroppedNode } from './editor-updates.js';

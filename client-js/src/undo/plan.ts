@@ -16,7 +16,7 @@ import type { Change, Key, Operation, Row, TableInfo } from '../core/core-types.
 import type { References } from '../core/references.js';
 import { Real, type Db } from '../engine/types.js';
 import { memo } from '../memo.js';
-import { RowRules } from '../validate/row-validator.js';
+import { RowValidator } from '../validate/row-validator.js';
 
 /**
  * `changed`: it was written again since. `not_found`: its row was deleted. `exists`: a row with the same key exists again.
@@ -57,17 +57,17 @@ function isTextUpdate(table: string): boolean {
   return table.endsWith('._updates');
 }
 
-const RULES = new WeakMap<Contract, RowRules>();
+const VALIDATORS = new WeakMap<Contract, RowValidator>();
 
 /** Moves the values that a later contract does not allow to `skipped`, so that the rest of the row can be restored. */
 export function withoutInvalid(contract: Contract, change: Change, skipped: SkippedChange[]): Change {
   const [op, name, key, restored] = change;
   const table = contract.tables.get(name);
   if (op === 'd' || table === undefined) return change;
-  const rules = memo(RULES, contract, () => new RowRules(contract));
+  const validator = memo(VALIDATORS, contract, () => new RowValidator(contract));
   const valid = Object.entries(restored).filter(([column, cell]) => {
     const leaf = table.root.leaves.find((one) => one.column === column);
-    const [error] = leaf ? rules.cell(leaf, cell instanceof Real ? cell.value : cell) : [];
+    const [error] = leaf ? validator.cell(leaf, cell instanceof Real ? cell.value : cell) : [];
     const part: Change = ['u', name, key, pick(restored, [column]), row()];
     if (!table.types.has(column)) skipped.push({ change: part, reason: 'unknown' });
     else if (error)

@@ -127,7 +127,7 @@ class UndoHistory implements UndoManager {
 
   adopt(version: number): Promise<boolean> {
     return new Promise((resolve) =>
-      this.internals.since(version, () => {
+      this.internals.atVersion(version, () => {
         const commit = this.restored?.v === version ? this.restored : undefined;
         if (commit?.id !== undefined) {
           this.stopCapturing();

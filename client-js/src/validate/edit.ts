@@ -6,8 +6,8 @@ import type { Contract, Table } from '../contract/model.js';
 import { where } from '../contract/read-statements.js';
 import type { TouchedRows } from '../core/core-types.js';
 import { StoreError } from '../errors.js';
-import { readRow, type RowSource } from '../paths/read-tree.js';
-import { RowRules, type WrittenColumns } from './row-validator.js';
+import { readRow, type RowReader } from '../paths/read-tree.js';
+import { RowValidator, type WrittenColumns } from './row-validator.js';
 
 interface Row {
   table: Table;
@@ -16,15 +16,15 @@ interface Row {
   exists: boolean;
 }
 
-export class EditRules {
-  private readonly rows: RowRules;
+export class EditValidator {
+  private readonly rows: RowValidator;
 
   constructor(private readonly contract: Contract) {
-    this.rows = new RowRules(contract);
+    this.rows = new RowValidator(contract);
   }
 
   /** Throws StoreError `invalid` or `cycle` with all places. */
-  check(db: RowSource, touched: TouchedRows): void {
+  check(db: RowReader, touched: TouchedRows): void {
     const rows: Row[] = [];
     const errors: ValidationError[] = [];
     for (const [name, keys] of touched) {
@@ -58,7 +58,7 @@ interface CountedList {
 }
 
 /** Checks minItems and maxItems of tables with inserted or deleted rows, and of the nested lists of changed rows. */
-function checkLengths(db: RowSource, rows: Row[]): ValidationError[] {
+function checkLengths(db: RowReader, rows: Row[]): ValidationError[] {
   const counted = new Map<string, CountedList>();
   const count = (table: Table, parent: Key): void => {
     if (table.minimum > 0 || table.maximum !== undefined) counted.set(table.name + keyText(parent), { table, parent });
@@ -70,7 +70,7 @@ function checkLengths(db: RowSource, rows: Row[]): ValidationError[] {
   return [...counted.values()].flatMap((list) => checkLength(db, list));
 }
 
-function checkLength(db: RowSource, { table, parent }: CountedList): ValidationError[] {
+function checkLength(db: RowReader, { table, parent }: CountedList): ValidationError[] {
   if (table.parent !== undefined && readRow(db, table.parent, parent) === undefined) return [];
   const [count] = db.get(`SELECT count(*) FROM ${quoted(table.name)} WHERE ${where(table, parent.length)}`, parent) as [
     number,
@@ -85,7 +85,7 @@ function checkLength(db: RowSource, { table, parent }: CountedList): ValidationE
 
 const MAX_DEPTH = 10_000;
 
-function rejectCycle(db: RowSource, { table, key, columns, exists }: Row): void {
+function rejectCycle(db: RowReader, { table, key, columns, exists }: Row): void {
   if (table.tree === undefined || !exists || !(columns === 'row' || columns.has(table.tree))) return;
   const [name, own, parent] = [table.name, table.key[0]!, table.tree].map(quoted);
   const found = db.get(

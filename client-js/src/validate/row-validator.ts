@@ -38,7 +38,7 @@ interface Condition {
   schema: Record<string, unknown>;
 }
 
-export class RowRules {
+export class RowValidator {
   private readonly validator: SchemaValidator;
   private readonly conditions = new WeakMap<Table, Condition[]>();
 

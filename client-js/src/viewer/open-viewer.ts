@@ -3,7 +3,7 @@ import type { OpenOptions, Store } from '../api.js';
 import { StoreError } from '../errors.js';
 import { Http } from '../sync/http.js';
 import { within } from '../sync/timeouts.js';
-import { platform as world, type Platform } from '../sync/platform.js';
+import { createPlatform, type Platform } from '../sync/platform.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
 import type { JoinOptions, Viewer, ViewerOptions } from './viewer-api.js';
@@ -38,7 +38,7 @@ export async function openViewerOn(
   options: ViewerOptions,
   { platform: overrides, port, sign, seen }: ViewerEnvironment,
 ): Promise<Viewer> {
-  const platform = world(overrides);
+  const platform = createPlatform(overrides);
   let viewer: LazyViewer | undefined;
   const calls = new WorkerCalls(port(options), (total) => viewer?.updateTraffic(total));
   const { wasmUrl, budget, cacheBytes = DEFAULT_CACHE_BYTES, maxDownloadBytes = DEFAULT_CACHE_BYTES } = options;

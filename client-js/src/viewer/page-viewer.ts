@@ -49,7 +49,7 @@ export class LazyViewer implements Viewer {
     public snapshot: Snapshot,
     private readonly calls: WorkerCalls,
     private readonly source: SnapshotSource,
-    world: Pick<ViewerInternals, 'timers' | 'sign'>,
+    platform: Pick<ViewerInternals, 'timers' | 'sign'>,
     budget: Budget,
     private readonly openLive: (
       file: () => Promise<Uint8Array>,
@@ -58,7 +58,7 @@ export class LazyViewer implements Viewer {
     ) => Promise<Store>,
   ) {
     const internals: ViewerInternals = {
-      ...world,
+      ...platform,
       address: () => this.snapshot.url,
       renewUrl: (expired) => this.renewUrl(expired),
       onSuccess: () => this.onSuccess(),

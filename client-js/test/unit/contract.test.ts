@@ -10,7 +10,7 @@ import type { Operation } from '../../src/core/core-types.js';
 import type { Db } from '../../src/engine/types.js';
 import { readItems } from '../../src/paths/read-tree.js';
 import { insertRow } from '../../src/paths/write-tree.js';
-import { RowRules } from '../../src/validate/row-validator.js';
+import { RowValidator } from '../../src/validate/row-validator.js';
 import { ENGINES } from '../engines.js';
 import { createSql } from '../fake/file.js';
 import { loadPatternEngine } from '../../src/validate/patterns.js';
@@ -91,7 +91,7 @@ describe('a contract', () => {
   it.each(CHECKS)('validates: $name (S42)', (vector) => {
     const table = contractOf(vector.contract).tables.get(vector.table)!;
     const row = table.columns.map((column) => decodeValue(vector.row[column] ?? null) as Value);
-    const found = new RowRules(contractOf(vector.contract)).errors(table, row, 'row');
+    const found = new RowValidator(contractOf(vector.contract)).errors(table, row, 'row');
     expect([...new Set(found.map((each) => each.pointer))].sort()).toEqual(vector.pointers);
   });
 });

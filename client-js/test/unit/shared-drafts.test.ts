@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { ChangeInfo, Store, Tree } from '../../src/api.js';
 import { shareDraft, showDrafts } from '../../src/drafts/share.js';
-import type { LocalDraft } from '../../src/store/draft.js';
+import type { LocalDraft } from '../../src/drafts/draft.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';

@@ -6,7 +6,7 @@ import { spread } from '../../../client-js/dist/contract/trees-to-rows.js';
 import { fieldsAt } from '../../../client-js/dist/forms/fields.js';
 import { typesOf } from '../../../client-js/dist/tools/typescript.js';
 import { loadPatternEngine } from '../../../client-js/dist/validate/patterns.js';
-import { RowRules } from '../../../client-js/dist/validate/row-validator.js';
+import { RowValidator } from '../../../client-js/dist/validate/row-validator.js';
 
 /** The row as it is read after an insert; null if it is invalid. */
 function writeAndRead(contract, tree) {
@@ -19,7 +19,7 @@ function writeAndRead(contract, tree) {
     throw error;
   }
   const row = table.columns.map((column) => write.cells.get(column));
-  return new RowRules(contract).errors(table, row, 'row').length > 0 ? null : showBranch(table.root, row, () => []);
+  return new RowValidator(contract).errors(table, row, 'row').length > 0 ? null : showBranch(table.root, row, () => []);
 }
 
 const results = [];

@@ -5,13 +5,12 @@
  */
 import type { Draft } from '../api.js';
 import { guarded } from '../reactive/reactive.js';
-import { LocalDraft } from '../store/draft.js';
-import type { Drafts } from '../store/drafts.js';
+import { LocalDraft, type DraftMessage, type StoredDraft } from './draft.js';
+import type { Drafts } from './drafts.js';
 import { Throttle } from '../store/throttle.js';
 import { closing, isNewer, type SharedRevision } from '../sync/revision.js';
 import type { LiveStore, WindowChannel } from '../store/store.js';
 import { on } from '../sync/platform.js';
-import type { DraftMessage, StoredDraft } from './contents.js';
 import type { Timers } from '../sync/timers.js';
 
 export const DRAFTS = 'drafts';

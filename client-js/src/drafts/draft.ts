@@ -34,6 +34,19 @@ export interface DraftState {
   saved?: MutationId | undefined;
 }
 
+/** The state of a draft, as other windows and later pages get it. */
+export interface DraftMessage extends DraftState {
+  shared: SharedRevision;
+  state: Draft['state'];
+  /** The id of the draft in which this one is nested. */
+  parent: string | undefined;
+  invalid: readonly (readonly [path: string, error: ValidationError])[];
+  rejection: Rejection | undefined;
+}
+
+/** A closed draft has no content. */
+export type StoredDraft = Pick<DraftMessage, 'shared' | 'state'> & Partial<DraftMessage>;
+
 export type DraftContent = Pick<DraftState, 'changes' | 'contract'>;
 
 /** What a draft needs from `Drafts`. */

@@ -23,13 +23,13 @@ import { withPaths } from '../paths/error-paths.js';
 import { changedPaths } from '../paths/build-paths.js';
 import { Callbacks } from '../callbacks.js';
 import { LocalDraft, type DraftContent, type DraftInternals, type DraftState } from './draft.js';
-import type { LoadedProject } from './loaded.js';
-import { idOf, type Rejected } from './rejected.js';
-import type { Rights } from './rights.js';
+import type { LoadedProject } from '../store/loaded.js';
+import { idOf, type Rejected } from '../store/rejected.js';
+import type { Rights } from '../store/rights.js';
 import { closing } from '../sync/revision.js';
-import { asStoreError } from './transaction.js';
-import type { WritePath } from './writing.js';
-import { cellPath, shown } from './cells.js';
+import { asStoreError } from '../store/transaction.js';
+import type { WritePath } from '../store/writing.js';
+import { cellPath, shown } from '../store/cells.js';
 
 /** What drafts need from their store. */
 export interface DraftHost {
@@ -200,11 +200,11 @@ export class Drafts implements DraftInternals {
     this.host.writing.mustNotBeWriting();
     const {
       rights,
-      loaded: { db, rules },
+      loaded: { db, validator },
     } = this.host;
     const check: Check = ({ changes, touched }) => {
       rights.check(changes);
-      rules.check(db, touched);
+      validator.check(db, touched);
     };
     const error = asStoreError(this.core.validateDraft(id, check, parent?.core));
     if (error === undefined) return [];

@@ -1,13 +1,13 @@
 /**
  * The websocket connection to the server: connects, reconnects and resumes the changefeed.
  *
- * It does not interpret rows. Messages go to `Hooks`. If a hook throws, or a message contradicts earlier ones, the
+ * It does not interpret rows. Messages go to the listener. If it throws, or a message contradicts earlier ones, the
  * local rows do not match the server's, and `reload` is called.
  */
 import type { Connection, Sender, Status, Tree } from '../api.js';
 import type { ServerCommit } from '../core/core-types.js';
 import { StoreError, report } from '../errors.js';
-import { Alarms } from './alarms.js';
+import { NamedTimers } from './named-timers.js';
 import { Backoff } from './backoff.js';
 import { IncomingFeed } from './feed.js';
 import type { Http, Token } from './http.js';
@@ -25,20 +25,20 @@ import type { Servers } from './servers.js';
 import { PushSender } from './push-sender.js';
 import { expiryOf } from './token.js';
 
-export interface LinkHooks {
+export interface ConnectionListener {
   /** The position at which the changefeed should continue. */
   position(): { cursor: number; digest: string; epoch: string; contract: string };
   /** Whether the local rows and edits may be used by this user. */
-  accepts(who: Identity): boolean;
+  accepts(identity: Identity): boolean;
   /** The authenticated user and their rights, after connecting and whenever they change. */
-  welcome(who: Identity): void;
+  welcome(identity: Identity): void;
   /** `digest`: digest of the server's log after these commits. `text`: the message that contained them. */
   commits(commits: ServerCommit[], digest: string, text: string): void;
   /** An answer outside the changefeed. It may be for a commit that the feed has passed or cannot deliver. */
   answered(answer: Answer): void;
   presence(peers: Record<string, Tree>, users: Record<string, Sender>): void;
   signal(topic: string, data: unknown, from: string, by: Sender): void;
-  state(connection: Connection, problem: Status['error']): void;
+  state(connection: Connection, error: Status['error']): void;
   /** The local rows may not match the server's and must be loaded again. The connection is paused. */
   reload(reason: Error): void;
 }
@@ -63,7 +63,7 @@ const RENEW_MARGIN_MS = 30_000;
 /** Timers are limited to 31 bits. */
 const MAX_TIMER_MS = 86_400_000;
 
-export class Link {
+export class ServerConnection {
   private socket: Socket | undefined;
   private welcomed = false;
   private running = false;
@@ -76,7 +76,7 @@ export class Link {
   private editor: string | undefined;
   private cleanup: (() => void)[] = [];
   private readonly backoff: Backoff;
-  private readonly alarms: Alarms;
+  private readonly timers: NamedTimers;
   private readonly sender: PushSender;
 
   constructor(
@@ -85,20 +85,20 @@ export class Link {
     private readonly token: Token,
     http: Http,
     private readonly outbox: Outbox,
-    private readonly hooks: LinkHooks,
+    private readonly listener: ConnectionListener,
   ) {
     this.backoff = new Backoff(() => platform.timers.random());
-    this.alarms = new Alarms(platform.timers);
-    const link = this;
+    this.timers = new NamedTimers(platform.timers);
+    const connection = this;
     const wire = {
       get live() {
-        return link.welcomed;
+        return connection.welcomed;
       },
       send: (text: string) => this.send(text),
-      answered: (answer: Answer) => hooks.answered(answer),
-      cursor: () => hooks.position().cursor,
+      answered: (answer: Answer) => listener.answered(answer),
+      cursor: () => listener.position().cursor,
     };
-    this.sender = new PushSender(outbox, wire, http, place.project, this.alarms, this.backoff);
+    this.sender = new PushSender(outbox, wire, http, place.project, this.timers, this.backoff);
   }
 
   get limits(): Limits {
@@ -136,7 +136,7 @@ export class Link {
   }
 
   private async connect(): Promise<void> {
-    this.hooks.state('connecting', undefined);
+    this.listener.state('connecting', undefined);
     try {
       const token = await this.token();
       if (this.running && this.socket === undefined) this.open(token);
@@ -157,11 +157,11 @@ export class Link {
     socket.onclose = () => ifCurrent(() => this.lost());
     // Every error is followed by a close event.
     socket.onerror = () => undefined;
-    this.alarms.set('watch', WELCOME_TIMEOUT_MS, () => this.lost());
+    this.timers.set('watch', WELCOME_TIMEOUT_MS, () => this.lost());
   }
 
   private hello(token: string | undefined): void {
-    const position = this.hooks.position();
+    const position = this.listener.position();
     this.incoming = new IncomingFeed(position.cursor);
     this.sender.restart();
     this.send(
@@ -184,7 +184,7 @@ export class Link {
       else throw new StoreError('reset', `expected \`welcome\`, got \`${message.type}\``);
     } catch (error) {
       this.pause();
-      this.hooks.reload(error as Error);
+      this.listener.reload(error as Error);
     }
   }
 
@@ -193,7 +193,7 @@ export class Link {
       case 'welcome':
         return this.accept(message);
       case 'rights':
-        return this.hooks.welcome(message.who);
+        return this.listener.welcome(message.identity);
       case 'commits':
         return this.commits(this.incoming!.commits(message.commits), message.digest, text);
       case 'part': {
@@ -207,9 +207,9 @@ export class Link {
       case 'reset':
         throw new StoreError('reset', message.reason);
       case 'presence':
-        return this.hooks.presence(message.peers, message.users);
+        return this.listener.presence(message.peers, message.users);
       case 'signal':
-        return this.hooks.signal(message.topic, message.data, message.from, message.by);
+        return this.listener.signal(message.topic, message.data, message.from, message.by);
       case 'goodbye':
         this.goodbye = message;
         return;
@@ -220,7 +220,7 @@ export class Link {
   }
 
   private accept(welcome: Welcome): void {
-    const { epoch, cursor } = this.hooks.position();
+    const { epoch, cursor } = this.listener.position();
     if (welcome.project !== this.place.project)
       throw new StoreError('reset', `the server answered for project ${welcome.project}`);
     if (welcome.epoch !== epoch) throw new StoreError('reset', 'the log of the project was replaced');
@@ -229,8 +229,8 @@ export class Link {
         'reset',
         `the server is at version ${welcome.version}, behind the ${cursor} that it sent before`,
       );
-    const { user, role, edits = [] } = welcome.who;
-    if ((this.editor ?? user) !== user || !this.hooks.accepts(welcome.who)) {
+    const { user, role, edits = [] } = welcome.identity;
+    if ((this.editor ?? user) !== user || !this.listener.accepts(welcome.identity)) {
       // Otherwise, the unsent edits of one user would be sent in the name of another one.
       this.goodbye = {
         type: 'goodbye',
@@ -245,14 +245,14 @@ export class Link {
     this.welcomed = true;
     this.tokenWasRejected = false;
     this.watch();
-    this.hooks.welcome(welcome.who);
-    this.hooks.state('online', undefined);
+    this.listener.welcome(welcome.identity);
+    this.listener.state('online', undefined);
     this.sender.progressed();
   }
 
   private commits(commits: ServerCommit[], digest: string, text: string): void {
     if (commits.length === 0) return;
-    this.hooks.commits(commits, digest, text);
+    this.listener.commits(commits, digest, text);
     this.sender.progressed();
   }
 
@@ -261,7 +261,7 @@ export class Link {
     this.drop();
     if (!this.running) return;
     this.place.servers.next();
-    const problem = {
+    const error = {
       code: goodbye?.code ?? 'unreachable',
       message: goodbye?.message || 'the connection to the server was lost',
     };
@@ -270,20 +270,20 @@ export class Link {
       this.tokenWasRejected = true;
       void this.connect();
     } else if (goodbye !== undefined && (FATAL_CODES.has(goodbye.code) || (unauthenticated && !this.place.renewable))) {
-      this.hooks.state('offline', problem);
-    } else this.retry(problem, goodbye?.retryAfter);
+      this.listener.state('offline', error);
+    } else this.retry(error, goodbye?.retryAfter);
   }
 
-  private retry(problem: NonNullable<Status['error']>, atLeast = 0): void {
+  private retry(error: NonNullable<Status['error']>, atLeast = 0): void {
     if (!this.running) return;
     this.drop();
-    this.hooks.state('offline', problem);
-    this.alarms.set('retry', this.backoff.next(atLeast), () => void this.connect());
+    this.listener.state('offline', error);
+    this.timers.set('retry', this.backoff.next(atLeast), () => void this.connect());
   }
 
   private wake(): void {
-    if (!this.alarms.has('retry')) return;
-    this.alarms.cancel('retry');
+    if (!this.timers.has('retry')) return;
+    this.timers.cancel('retry');
     this.backoff.reset();
     void this.connect();
   }
@@ -300,7 +300,7 @@ export class Link {
   private watch(): void {
     const silent = this.platform.timers.elapsed() - this.lastReceived;
     if (silent >= PING_INTERVAL_MS) this.ping();
-    else this.alarms.set('watch', PING_INTERVAL_MS - silent, () => this.watch());
+    else this.timers.set('watch', PING_INTERVAL_MS - silent, () => this.watch());
   }
 
   /**
@@ -311,7 +311,7 @@ export class Link {
     const sentAt = this.platform.timers.elapsed();
     const unsent = this.socket?.bufferedAmount ?? 0;
     this.sendMessage({ type: 'ping' });
-    this.alarms.set('watch', this.pongTimeout, () => {
+    this.timers.set('watch', this.pongTimeout, () => {
       const isLate = this.platform.timers.elapsed() - sentAt > this.pongTimeout + TIMER_SLACK_MS;
       if (this.lastReceived >= sentAt) return this.watch();
       if (isLate || (this.socket?.bufferedAmount ?? 0) < unsent) return this.ping();
@@ -327,8 +327,8 @@ export class Link {
     // With a wrong local clock, every token may look expired. The server ends the session when the token really
     // expires.
     if (wait < RENEW_MARGIN_MS) return;
-    if (wait > MAX_TIMER_MS) this.alarms.set('renew', MAX_TIMER_MS, () => this.renewLater(token));
-    else this.alarms.set('renew', wait, () => void this.renew());
+    if (wait > MAX_TIMER_MS) this.timers.set('renew', MAX_TIMER_MS, () => this.renewLater(token));
+    else this.timers.set('renew', wait, () => void this.renew());
   }
 
   /** If this fails, the server ends the session in time, and the next connection asks for a new token. */
@@ -355,7 +355,7 @@ export class Link {
     const { socket } = this;
     this.socket = undefined;
     this.welcomed = false;
-    this.alarms.cancelAll();
+    this.timers.cancelAll();
     try {
       socket?.close(1000, '');
     } catch {

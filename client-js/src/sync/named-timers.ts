@@ -1,7 +1,7 @@
 /** Named timers. Setting one again replaces it, and all can be cancelled at once. */
 import type { Timers } from './timers.js';
 
-export class Alarms {
+export class NamedTimers {
   private readonly stops = new Map<string, () => void>();
 
   constructor(private readonly timers: Timers) {}
