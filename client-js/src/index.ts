@@ -21,7 +21,8 @@ export { showPastVersion } from './history/past-version.js';
 export type * from './search/search-api.js';
 export { createSearch } from './search/search.js';
 export { openStoreOn } from './store/open-store.js';
-export type { Platform, Socket } from './sync/platform.js';
+export type { Platform } from './sync/platform.js';
+export type { OpenTransport, Socket, Transport, TransportListener } from './sync/transport.js';
 export type { Timers } from './sync/timers.js';
 
 /** Opens a project and keeps it in sync. Rejects with StoreError if it cannot be loaded. */

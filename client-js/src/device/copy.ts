@@ -5,8 +5,6 @@ import { mutationOf } from '../store/rejected.js';
 import { Http } from '../sync/http.js';
 import { within } from '../sync/timeouts.js';
 import { createPlatform } from '../sync/platform.js';
-import { Servers } from '../sync/servers.js';
-import { tokenOf } from '../sync/token.js';
 import { chooseCopy, sharesUrl, type CopyIdentity } from './copy-identity.js';
 import { askWorker, type FromDeviceWorker, type StoredEdits, type ToDeviceWorker } from './device-messages.js';
 import type { WindowMessage } from './windows.js';
@@ -27,7 +25,7 @@ export async function deviceCopy(
   const platform: DevicePlatform = createPlatform(overrides);
   // Loaded on demand, like in `openStore`.
   const { channelOf, ownWorker, userOf } = await import('./device.js');
-  const http = new Http(new Servers(options.url), platform.fetch, tokenOf(options.token, platform.timers));
+  const http = new Http(options, platform);
   const user = await userOf(options.device, http);
 
   const ask = <T extends FromDeviceWorker['type']>(message: ToDeviceWorker, answer: T) => {

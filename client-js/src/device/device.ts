@@ -1,15 +1,17 @@
 /** The copy of a project on this device, as the page uses it. A worker reads and writes the files. */
 import type { OpenOptions, Outcome } from '../api.js';
-import type { Engine } from '../engine/types.js';
 import { StoreError, report } from '../errors.js';
-import { LoadedProject, type OpenedProject } from '../store/loaded.js';
+import { LoadedProject } from '../store/loaded.js';
 import { mutationOf, idOf } from '../store/rejected.js';
-import type { LiveStore } from '../store/store.js';
-import type { Http } from '../sync/http.js';
+import type { OpenedProject, RowSource } from '../store/row-source.js';
+import { LiveStore, type WindowChannel } from '../store/store.js';
+import type { WholeFile } from '../store/whole-file.js';
+import type { Http, ProjectFile } from '../sync/http.js';
 import type { Identity } from '../sync/server-messages.js';
-import type { Journal, StoredPush } from '../sync/outbox.js';
+import { Outbox, type Journal, type StoredPush } from '../sync/outbox.js';
 import { within } from '../sync/timeouts.js';
 import { subjectOf } from '../sync/token.js';
+import { waitForPatternEngine } from '../validate/patterns.js';
 import type { LogRecord } from './contents.js';
 import { chooseCopy } from './copy-identity.js';
 import {
@@ -20,10 +22,11 @@ import {
   type DeviceWorkerPort,
   type StoredProject,
 } from './device-messages.js';
+import { waitForCurrentContract } from './current-contract.js';
+import { Inbox } from './inbox.js';
+import { SharedConnection } from './shared-connection.js';
 import { Windows } from './windows.js';
 import type { Channel, DevicePlatform } from './device-platform.js';
-
-export { waitForCurrentContract } from './current-contract.js';
 
 /** Milliseconds after which the project is opened without the device. */
 const OPEN_TIMEOUT = 10_000;
@@ -44,8 +47,8 @@ const WITHOUT_LOGIN = ['local', 'anonymous'];
  */
 export async function openDevice(
   options: OpenOptions,
+  file: WholeFile,
   http: Http,
-  client: string,
   platform: DevicePlatform,
 ): Promise<Device | undefined> {
   // If the user is not known, only data that needs no login can be shown.
@@ -53,7 +56,7 @@ export async function openDevice(
   const inTime = <T>(answer: Promise<T>): Promise<T> =>
     within(OPEN_TIMEOUT, platform.timers, 'the worker for the device', answer);
   let port: DeviceWorkerPort | undefined;
-  let copy: Device | undefined;
+  let windows: Windows | undefined;
   let isServerAsked = false;
   try {
     port = (platform.deviceWorker ?? ownWorker)();
@@ -65,17 +68,30 @@ export async function openDevice(
     for (const { folder } of relatives)
       foreign.push(...(await inTime(askWorker(port, { type: 'find', user, folder }, 'found'))).edits.pushes);
     // Connected before the files are read, so that nothing is missed in between.
-    const windows = new Windows(channelOf(user, identity.folder, platform), platform);
-    copy = new Device(user, port, windows, foreign, currentId);
+    windows = new Windows(channelOf(user, identity.folder, platform), platform);
+    const inbox = new Inbox<FromDeviceWorker>();
+    const opened = listenToWorker(port, inbox);
     port.send({ type: 'open', user, identity });
-    [copy.stored] = await inTime(Promise.all([copy.opened, windows.locks.hold(client)]));
-    return copy;
+    const client = platform.randomHex(32);
+    const [stored] = await inTime(Promise.all([opened, windows.locks.hold(client)]));
+    return new Device({ user, client, port, inbox, windows, stored, foreign, currentId }, file, http, platform);
   } catch (error) {
-    if (copy !== undefined) copy.close();
-    else port?.send({ type: 'close' });
+    port?.send({ type: 'close' });
+    windows?.close();
     if (isServerAsked) throw error;
     return undefined;
   }
+}
+
+/** Resolves with the stored project. All other messages of the worker go to the inbox. */
+function listenToWorker(port: DeviceWorkerPort, inbox: Inbox<FromDeviceWorker>): Promise<StoredProject> {
+  return new Promise((resolve, reject) => {
+    port.onMessage = (message) => (message.type === 'opened' ? resolve(message.stored) : inbox.add(message));
+    port.broken = () => {
+      reject(new Error('the worker has failed'));
+      inbox.add({ type: 'storage', storage: 'memory' });
+    };
+  });
 }
 
 /** Empty without a login. Pages cannot read cookies and API keys, so the server is asked about those. */
@@ -88,49 +104,75 @@ export async function userOf(device: OpenOptions['device'], http: Http): Promise
   return !user || WITHOUT_LOGIN.includes(user) ? '' : user;
 }
 
-export class Device implements Journal {
-  readonly opened: Promise<StoredProject>;
-  stored!: StoredProject;
-  private early: FromDeviceWorker[] = [];
-  private receive = (message: FromDeviceWorker): void => void this.early.push(message);
+/** A copy that the worker has read. */
+interface OpenedCopy {
+  user: string;
+  /** The client id of this window. */
+  client: string;
+  port: DeviceWorkerPort;
+  /** The messages of the worker. */
+  inbox: Inbox<FromDeviceWorker>;
+  windows: Windows;
+  stored: StoredProject;
+  /** Unsent edits of `ChosenCopy.relatives`. They stay there, and the user decides whether they belong here too. */
+  foreign: readonly StoredPush[];
+  /** The project's id, if the server was just asked for it. */
+  currentId: string | undefined;
+}
 
+export class Device implements RowSource, Journal {
   constructor(
-    private readonly user: string,
-    private readonly port: DeviceWorkerPort,
-    private readonly windows: Windows,
-    /** Unsent edits of `ChosenCopy.relatives`. They stay there, and the user decides whether they belong here too. */
-    private readonly foreign: readonly StoredPush[],
-    /** The project's id, if the server was just asked for it. */
-    readonly currentId: string | undefined,
-  ) {
-    this.opened = new Promise((resolve, reject) => {
-      port.onMessage = (message) => (message.type === 'opened' ? resolve(message.stored) : this.receive(message));
-      port.broken = () => {
-        reject(new Error('the worker has failed'));
-        this.receive({ type: 'storage', storage: 'memory' });
-      };
-    });
+    private readonly copy: OpenedCopy,
+    private readonly file: WholeFile,
+    private readonly http: Http,
+    private readonly platform: DevicePlatform,
+  ) {}
+
+  /** Opens a store with the stored rows. If there are none, loads them from the server. */
+  async openStore(options: OpenOptions, downloaded?: ProjectFile): Promise<LiveStore> {
+    const { http, platform } = this;
+    try {
+      const stored = await this.loadStored();
+      const opened = stored ?? (await this.load(this.copy.currentId ?? (await http.project(options)), downloaded));
+      await waitForPatternEngine(opened.loaded.contract.document, platform.timers);
+      const store = this.startStore(opened);
+      if (stored !== undefined) {
+        void checkProjectName(store, options, http);
+        await waitForCurrentContract(store, options, http, platform.timers);
+      }
+      return store;
+    } catch (error) {
+      this.close();
+      throw error;
+    }
   }
 
-  /** Whether the copy may be used with a connection of this user (SPEC S372). */
-  accepts({ user = '' }: Identity): boolean {
-    return user === this.user || WITHOUT_LOGIN.includes(user);
-  }
-
-  /** Throws StoreError if the server has answered another user. */
-  mustAccept(identity: Identity): void {
+  /** Also replaces the stored file. Rejects with StoreError if the server has answered another user. */
+  async load(project: string, downloaded?: ProjectFile): Promise<OpenedProject> {
+    const file = await this.file.download(project, downloaded);
+    const { bytes, identity } = file;
     if (!this.accepts(identity))
       throw new StoreError(
         'foreign_client',
         `the copy on the device is not that of ${identity.user}, who is logged in; open the project again, with \`device: { user: '${identity.user}' }\``,
       );
+    const opened = await this.file.open(file);
+    const { epoch, version } = opened.loaded.core.position;
+    this.keepIdentity(identity);
+    this.copy.port.send({ type: 'snapshot', snapshot: { project, epoch, version }, bytes }, [bytes.buffer]);
+    return opened;
+  }
+
+  /** Whether the copy may be used with a connection of this user (SPEC S372). */
+  accepts({ user = '' }: Identity): boolean {
+    return user === this.copy.user || WITHOUT_LOGIN.includes(user);
   }
 
   /** The stored project with all commits; undefined if there is none that can be used. */
-  async load(engine: () => Promise<Engine>): Promise<OpenedProject | undefined> {
-    const { snapshot, commits, userIdentity = {} } = this.stored;
+  private async loadStored(): Promise<OpenedProject | undefined> {
+    const { snapshot, commits, userIdentity = {} } = this.copy.stored;
     if (snapshot === undefined) return undefined;
-    const started = await engine();
+    const started = await this.file.engine();
     let loaded: LoadedProject | undefined;
     try {
       loaded = LoadedProject.load(started, snapshot.bytes, snapshot.project);
@@ -139,35 +181,44 @@ export class Device implements Journal {
     } catch (error) {
       report(error);
       loaded?.core.close();
-      this.port.send({ type: 'drop rows' });
+      this.copy.port.send({ type: 'drop rows' });
       return undefined;
     }
   }
 
-  /** Returns the function with which the store opens its sockets. Call it before `follow`. */
-  connect(store: LiveStore): DevicePlatform['socket'] {
-    return this.windows.connect(store);
+  private startStore(opened: OpenedProject): LiveStore {
+    const { client, windows, stored } = this.copy;
+    const { project } = opened.loaded;
+    const outbox = new Outbox(client, project, this);
+    const channel = windows.channelFor(project, outbox.own, stored, (message) => this.copy.port.send(message));
+    const platform: DevicePlatform = { ...this.platform, transport: (url, listener) => shared.open(url, listener) };
+    const store = new LiveStore({ source: this, opened, http: this.http, outbox, platform, channel });
+    const shared = new SharedConnection(store, this.platform, (message) =>
+      windows.broadcast({ type: 'connection', message }),
+    );
+    this.follow(store, shared, channel);
+    store.connection.start();
+    return store;
   }
 
-  /** Shows the user's stored edits, and stores those that follow. `refresh` downloads and stores a newer file. */
-  follow(store: LiveStore, refresh: () => Promise<void>): void {
-    const { storage, pushes, others, rejected } = this.stored;
+  /** Shows the user's stored edits, and stores those that follow. */
+  private follow(store: LiveStore, shared: SharedConnection, channel: WindowChannel): void {
+    const { storage, pushes, others, rejected } = this.copy.stored;
     const isHere = ({ project }: StoredPush): boolean => project === store.project;
     store.setStorage(storage);
     store.restore([...pushes, ...others].filter(isHere));
     rejected.sort((one, other) => one.at - other.at);
     store.rejected.show(rejected);
-    this.windows.follow(store, this.stored, (message) => this.port.send(message));
+    this.copy.windows.follow(store, shared, channel, this.copy.stored, (message) => this.copy.port.send(message));
     for (const { id, body } of pushes.filter((push) => !isHere(push))) {
       store.rejected.add(mutationOf(body), MOVED, idOf(id));
       this.record({ type: 'answered', id });
     }
-    for (const { id, body } of this.foreign) store.rejected.add(mutationOf(body), OTHER_SERVER, idOf(id));
-    this.receive = (message) => {
+    for (const { id, body } of this.copy.foreign) store.rejected.add(mutationOf(body), OTHER_SERVER, idOf(id));
+    this.copy.inbox.read((message) => {
       if (message.type === 'storage') store.setStorage(message.storage);
-      if (message.type === 'long') refresh().catch(report);
-    };
-    this.early.splice(0).forEach(this.receive);
+      if (message.type === 'long') this.refresh(store.project).catch(report);
+    });
     let isPersistenceRequested = false;
     let denied: typeof store.status.error;
     store.on('status', ({ connection, pending, error }) => {
@@ -175,49 +226,58 @@ export class Device implements Journal {
       if (connection !== 'offline') return;
       // The user may not read the project any more.
       if (error !== denied && (error?.code === 'forbidden' || error?.code === 'not_found'))
-        this.port.send({ type: 'drop rows' });
+        this.copy.port.send({ type: 'drop rows' });
       denied = error;
       if (pending > 0 && !isPersistenceRequested) void globalThis.navigator?.storage?.persist?.();
       isPersistenceRequested ||= pending > 0;
     });
   }
 
-  /** Replaces the stored file. The bytes are transferred and cannot be used any more. */
-  storeFile({ core, project }: LoadedProject, bytes: Uint8Array<ArrayBuffer>): void {
-    const { epoch, version } = core.position;
-    this.port.send({ type: 'snapshot', snapshot: { project, epoch, version }, bytes }, [bytes.buffer]);
+  /** Stores a newer file, which makes the log of commits unnecessary. */
+  private async refresh(project: string): Promise<void> {
+    (await this.load(project)).loaded.core.close();
   }
 
-  storeRights(identity: Identity): void {
+  keepIdentity(identity: Identity): void {
     this.record({ type: 'user', userIdentity: identity });
   }
 
-  /** `text`: a message of the server. */
-  storeCommits(text: string): void {
-    this.port.send({ type: 'record', text });
+  keepCommits(text: string): void {
+    this.copy.port.send({ type: 'record', text });
   }
 
   added(push: StoredPush): void {
     this.record({ type: 'push', push });
-    this.windows.broadcast({ type: 'pushes', pushes: [push] });
+    this.copy.windows.broadcast({ type: 'pushes', pushes: [push] });
   }
 
   answered({ kind, id, version }: Outcome): void {
     // Recorded after the content of a rejected edit, so that a crash in between loses nothing.
     queueMicrotask(() => this.record({ type: 'answered', id }));
     // All windows receive commits from the server.
-    if (kind !== 'committed') this.windows.broadcast({ type: 'answered', id, version });
+    if (kind !== 'committed') this.copy.windows.broadcast({ type: 'answered', id, version });
   }
 
   /** Ends the worker and the connection to other windows. */
-  close(): void {
-    this.port.send({ type: 'close' });
-    this.windows.close();
+  private close(): void {
+    this.copy.port.send({ type: 'close' });
+    this.copy.windows.close();
   }
 
   private record(record: LogRecord): void {
-    this.port.send(recordMessage(record));
+    this.copy.port.send(recordMessage(record));
   }
+}
+
+/** The project that is stored on the device may have lost its name to another one. */
+async function checkProjectName(store: LiveStore, options: OpenOptions, http: Http): Promise<void> {
+  const found = await http.project(options).catch(() => store.project);
+  if (found === store.project || store.closed) return;
+  store.connection.pause();
+  store.state('offline', {
+    code: 'not_found',
+    message: `the name ${options.project} now belongs to another project; open it again`,
+  });
 }
 
 /** Connects the windows in which a user has opened a project. */

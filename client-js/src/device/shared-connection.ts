@@ -9,9 +9,10 @@
 import type { MutationId, Presence, Tree } from '../api.js';
 import type { LiveStore } from '../store/store.js';
 import { NamedTimers } from '../sync/named-timers.js';
-import type { Platform, Socket } from '../sync/platform.js';
+import type { Platform } from '../sync/platform.js';
 import { sender } from '../sync/server-messages.js';
 import { isNewer, type SharedRevision } from '../sync/revision.js';
+import type { Transport, TransportListener } from '../sync/transport.js';
 import { SharedPresence } from './shared-presence.js';
 
 /** Milliseconds between two heartbeats. They are counted instead of timed, because this window may have been asleep. */
@@ -36,10 +37,9 @@ export type ConnectionMessage =
 
 /** One connection, as the store sees it. */
 interface Session {
-  /** What the store uses. */
-  socket: Socket;
+  listener: TransportListener;
   /** The socket to the server; closed while this window follows. */
-  direct: Socket;
+  direct: Transport;
   role: 'connecting' | 'alone' | 'leader' | 'follower';
   isWelcomed?: boolean;
   /** Some parts of a large commit have arrived, but not all. */
@@ -74,32 +74,28 @@ export class SharedConnection {
     );
   }
 
-  /** Replaces `Platform.socket`. The store closes each socket before it opens the next one. */
-  open(url: string): Socket {
-    const direct = this.platform.socket(url);
-    const socket: Socket = {
-      onopen: null,
-      onmessage: null,
-      onclose: null,
-      onerror: null,
-      get bufferedAmount() {
-        return direct.bufferedAmount ?? 0;
-      },
-      send: (text) => this.send(session, text),
-      close: () => this.close(session),
-    };
-    const session: Session = { socket, direct, role: 'connecting' };
+  /** An `OpenTransport`. The store closes each transport before it opens the next one. */
+  open(url: string, listener: TransportListener): Transport {
+    const direct = this.platform.transport(url, {
+      opened: () => listener.opened(),
+      received: (text) => this.receive(session, text),
+      closed: () => listener.closed(),
+      reconnect: () => listener.reconnect(),
+    });
+    const session: Session = { listener, direct, role: 'connecting' };
     this.session = session;
-    direct.onopen = () => socket.onopen?.();
-    direct.onmessage = ({ data }) => this.receive(session, data as string);
-    direct.onclose = (event) => socket.onclose?.(event);
-    direct.onerror = (event) => socket.onerror?.(event);
     // Competing claims are usually settled before the socket is open.
     if (this.leader === undefined || this.mustLead)
       this.leader = { id: this.id, counter: ++this.counter, client: this.client };
     this.mustLead = false;
     this.announce();
-    return socket;
+    return {
+      send: (text) => this.send(session, text),
+      get unsentBytes() {
+        return direct.unsentBytes;
+      },
+      close: () => this.close(session),
+    };
   }
 
   /** Handles a message of the window `from`. */
@@ -175,16 +171,17 @@ export class SharedConnection {
   }
 
   private receive(session: Session, text: string): void {
-    const { outbox, connection } = this.store;
+    const { outbox } = this.store;
+    const { listener } = session;
     const { type, id, from, code, part, of } = envelopeOf(text);
     if (session.role === 'leader') {
       // A window that lost the election has connected later than this one, or another user has taken the id.
       if (type === 'goodbye' && (code === 'replaced' || code === 'foreign_client')) {
         if (code === 'foreign_client') this.id = this.platform.randomHex(32);
-        return session.socket.onclose?.({ code: 1000, reason: code });
+        return listener.closed();
       }
       // The tokens and rows of the followers may get another answer, so they ask for themselves.
-      if (session.hasFollowers && type === 'rights') return connection.reconnect();
+      if (session.hasFollowers && type === 'rights') return listener.reconnect();
       if (session.hasFollowers && type !== 'goodbye' && type !== 'reset')
         this.post({ type: 'from server', claim: this.leader!, text });
     }
@@ -193,7 +190,7 @@ export class SharedConnection {
     if (type === 'signal' && from === this.id) return;
     if (type === 'commits') session.isInCommit = part !== of;
     session.isWelcomed ||= type === 'welcome';
-    session.socket.onmessage?.({ data: text });
+    listener.received(text);
     if (type !== 'welcome' || session !== this.session) return;
     this.missed = 0;
     if (session.role === 'leader') this.presence.publish();
@@ -201,6 +198,7 @@ export class SharedConnection {
   }
 
   private close(session: Session): void {
+    if (session !== this.session) return;
     const claim = this.ownClaim;
     this.session = undefined;
     this.mustLead = session.role === 'follower';
@@ -209,7 +207,7 @@ export class SharedConnection {
       this.leader = undefined;
       this.post({ type: 'resigned', claim });
     }
-    disconnect(session.direct);
+    session.direct.close();
   }
 
   private heartbeat(session: Session): void {
@@ -239,26 +237,20 @@ export class SharedConnection {
     const { session } = this;
     if (session?.role !== 'alone' || offer === undefined || offer.state !== this.state || store.outbox.size > 0) return;
     session.role = 'follower';
-    disconnect(session.direct);
+    session.direct.close();
     store.presence.replace(offer.peers);
   }
 
   /** Without a new leader, this window reconnects in order to lead. */
   private changeLeader(claim: Claim | undefined): void {
-    const { role, isWelcomed } = this.session ?? {};
+    const { role, isWelcomed, listener } = this.session ?? {};
     if (this.ownClaim) this.post({ type: 'resigned', claim: this.ownClaim });
     this.leader = claim;
     this.id = claim?.id ?? this.id;
     this.missed = 0;
-    if (role === 'leader' || role === 'follower' || (isWelcomed && claim === undefined))
-      this.store.connection.reconnect();
+    if (role === 'leader' || role === 'follower' || (isWelcomed && claim === undefined)) listener?.reconnect();
     this.mustLead = false;
   }
-}
-
-function disconnect(socket: Socket): void {
-  socket.onopen = socket.onmessage = socket.onclose = null;
-  socket.close(1000, '');
 }
 
 /** The fields that decide which windows get a message of the server. */

@@ -4,16 +4,19 @@
  */
 import type { MutationId } from '../api.js';
 import { Callbacks } from '../callbacks.js';
-import type { LiveStore } from '../store/store.js';
+import type { Clients } from '../core/core-types.js';
+import type { LiveStore, WindowChannel } from '../store/store.js';
 import type { StoredPush } from '../sync/outbox.js';
 import type { DraftMessage } from '../drafts/draft.js';
 import type { LogRecord } from './contents.js';
 import { ASK, DRAFTS, followDrafts } from '../drafts/window-drafts.js';
 import { recordMessage, type StoredProject, type ToDeviceWorker } from './device-messages.js';
-import { SharedConnection, type ConnectionMessage } from './shared-connection.js';
+import { Inbox } from './inbox.js';
+import type { ConnectionMessage, SharedConnection } from './shared-connection.js';
 import { WindowLocks } from './window-locks.js';
 import type { Channel, DevicePlatform } from './device-platform.js';
 
+type Keep = (message: ToDeviceWorker) => void;
 type RejectedRecord = Extract<LogRecord, { type: 'rejected' | 'dropped' }>;
 
 /** `project`: the id of the sender's project. Without it, the message is for all windows. `client`: the sender's id. */
@@ -35,10 +38,9 @@ const TIMEOUT = 5_000;
 
 export class Windows {
   readonly locks: WindowLocks;
-  private connection!: SharedConnection;
-  private early: WindowMessage[] = [];
-  private receive = (message: WindowMessage): void => void this.early.push(message);
+  private readonly inbox = new Inbox<WindowMessage>();
   private waiting = false;
+  /** Empty until this window has read the project: its messages are then for all windows. */
   private sender: Pick<WindowMessage, 'project' | 'client'> = {};
   private readonly topics = new Callbacks<[topic: string, data: unknown]>();
 
@@ -47,7 +49,7 @@ export class Windows {
     private readonly platform: DevicePlatform,
   ) {
     this.locks = new WindowLocks(platform.locks ?? globalThis.navigator?.locks);
-    channel.onmessage = ({ data }) => this.receive(data as WindowMessage);
+    channel.onmessage = ({ data }) => this.inbox.add(data as WindowMessage);
     // The answers arrive while the project is read.
     this.broadcast({ type: 'topic', topic: DRAFTS, data: ASK });
   }
@@ -56,46 +58,48 @@ export class Windows {
     this.channel.postMessage({ ...message, ...this.sender });
   }
 
-  connect(store: LiveStore): DevicePlatform['socket'] {
-    this.connection = new SharedConnection(store, this.platform, (message) =>
-      this.broadcast({ type: 'connection', message }),
-    );
-    return (url) => this.connection.open(url);
-  }
-
-  /** `keep` sends a message to the worker that stores the project. */
-  follow(store: LiveStore, { drafts, steps }: StoredProject, keep: (message: ToDeviceWorker) => void): void {
-    const { project, outbox } = store;
-    const record = (record: LogRecord): void => keep(recordMessage(record));
-    const isHere = (one: { project: string } | undefined): boolean => one?.project === project;
-    this.sender = { project, client: outbox.client };
-    const list = this.followRejected(store, record);
-    store.channel = {
-      clients: outbox.own,
+  /** The channel for the parts of a store. `keep` sends a message to the worker that stores the project. */
+  channelFor(project: string, clients: Clients, { steps }: StoredProject, keep: Keep): WindowChannel {
+    return {
+      clients,
       broadcast: (topic, data) => this.broadcast({ type: 'topic', topic, data }),
       listen: (topic, callback) => this.topics.add((name, data) => void (name === topic && callback(data))),
-      steps: isHere(steps) ? steps!.text : undefined,
+      steps: steps?.project === project ? steps.text : undefined,
       keepSteps: (text) => keep({ type: 'steps', steps: { project, text } }),
     };
+  }
+
+  /** Keeps the store in step with those of the other windows, with which it shares `connection`. */
+  follow(
+    store: LiveStore,
+    connection: SharedConnection,
+    channel: WindowChannel,
+    { drafts }: StoredProject,
+    keep: Keep,
+  ): void {
+    const { project, outbox } = store;
+    const record = (record: LogRecord): void => keep(recordMessage(record));
+    this.sender = { project, client: outbox.client };
+    const list = this.followRejected(store, record);
     followDrafts(
       store,
-      store.channel,
-      drafts.filter(isHere).map(({ draft }) => draft as DraftMessage),
+      channel,
+      drafts.filter((stored) => stored.project === project).map(({ draft }) => draft as DraftMessage),
       (draft) => record({ type: 'draft', project, draft }),
     );
-    this.receive = (message) => {
+    this.inbox.read((message) => {
       // Another project may have got the name by which this one was opened.
       if ((message.project ?? project) !== project) return;
       const { client } = message;
       if (client !== undefined) {
         outbox.know(client);
-        this.locks.watch(client, () => this.connection.windowClosed(client));
+        this.locks.watch(client, () => connection.windowClosed(client));
       }
       switch (message.type) {
         case 'connection':
-          return this.connection.handle(message.message, client!);
+          return connection.handle(message.message, client!);
         case 'closed':
-          return this.connection.windowClosed(client!);
+          return connection.windowClosed(client!);
         case 'pushes':
           // Stored here too, because the other window may have them only in memory.
           for (const push of store.restore(message.pushes, true)) record({ type: 'push', push });
@@ -109,7 +113,7 @@ export class Windows {
         case 'topic':
           this.topics.emit(message.topic, message.data);
           if (message.data !== ASK) break;
-          this.connection.windowOpened();
+          connection.windowOpened();
           this.broadcast({ type: 'pushes', pushes: outbox.stored });
           for (const edit of store.rejected.list) this.broadcast({ type: 'rejected', edit });
           break;
@@ -117,8 +121,7 @@ export class Windows {
           list(message);
       }
       this.takeOverLater(store);
-    };
-    this.early.splice(0).forEach(this.receive);
+    });
     // Their commits may already be in the file that was loaded. Then only the server's answer removes them.
     store.takeOver(outbox.elsewhere);
     // The other windows learn the id of this client before its first edit.

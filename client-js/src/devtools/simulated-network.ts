@@ -1,16 +1,14 @@
-/** Delays or cuts the requests and websockets of one store. */
+/** Delays or cuts the requests and connections of one store. */
 import type { Unsubscribe } from '../api.js';
 import { Callbacks } from '../callbacks.js';
-import { createPlatform, type Platform, type Socket } from '../sync/platform.js';
+import { createPlatform, type Platform } from '../sync/platform.js';
+import type { Transport, TransportListener } from '../sync/transport.js';
 
 export interface NetworkConditions {
   isOffline: boolean;
   /** Milliseconds added to each round trip. */
   latency: number;
 }
-
-/** RFC 6455 section 7.4.1: closed without a close frame. */
-const ABNORMAL_CLOSURE = { code: 1006, reason: '' };
 
 export class SimulatedNetwork {
   conditions: NetworkConditions = { isOffline: false, latency: 0 };
@@ -25,7 +23,7 @@ export class SimulatedNetwork {
     this.real = createPlatform(overrides);
     this.platform = {
       ...overrides,
-      socket: (url) => this.socket(url),
+      transport: (url, listener) => this.connect(url, listener),
       fetch: async (url, init) => {
         const { latency } = this.conditions;
         if (latency > 0) await new Promise<void>((resolve) => this.real.timers.after(latency, resolve));
@@ -66,44 +64,40 @@ export class SimulatedNetwork {
     (conditions.isOffline ? this.onOffline : this.onOnline).emit();
   }
 
-  private socket(url: string): Socket {
-    const inner = this.conditions.isOffline ? undefined : this.real.socket(url);
+  private connect(url: string, listener: TransportListener): Transport {
     let isClosed = false;
     const outgoing = this.delayed(() => isClosed);
     const incoming = this.delayed(() => isClosed);
-    const close = (code?: number, reason?: string): void => {
+    const close = (): void => {
       isClosed = true;
       stop();
-      inner?.close(code, reason);
+      inner?.close();
     };
-    const disconnect = (event = ABNORMAL_CLOSURE): void => {
+    const disconnect = (): void => {
+      if (isClosed) return;
       close();
-      outer.onclose?.(event);
+      listener.closed();
     };
     const stop = this.onOffline.add(disconnect);
-    const outer: Socket = {
+    const inner = this.conditions.isOffline
+      ? undefined
+      : this.real.transport(url, {
+          opened: () => incoming(() => listener.opened()),
+          received: (text) => incoming(() => listener.received(text)),
+          closed: () => incoming(disconnect),
+          reconnect: () => incoming(() => listener.reconnect()),
+        });
+    if (inner === undefined) queueMicrotask(disconnect);
+    return {
       send: (text) => outgoing(() => inner?.send(text)),
-      get bufferedAmount() {
-        return inner?.bufferedAmount ?? 0;
+      get unsentBytes() {
+        return inner?.unsentBytes ?? 0;
       },
       close,
-      onopen: null,
-      onmessage: null,
-      onclose: null,
-      onerror: null,
     };
-    if (inner === undefined) {
-      queueMicrotask(disconnect);
-    } else {
-      inner.onopen = () => incoming(() => outer.onopen?.());
-      inner.onmessage = (event) => incoming(() => outer.onmessage?.(event));
-      inner.onerror = (event) => incoming(() => outer.onerror?.(event));
-      inner.onclose = (event) => incoming(() => disconnect(event));
-    }
-    return outer;
   }
 
-  /** One direction of a socket. Each timer delivers the oldest event, so the order survives a change of latency. */
+  /** One direction of a transport. Each timer delivers the oldest event, so the order survives a change of latency. */
   private delayed(isClosed: () => boolean): (deliver: () => void) => void {
     const queue: (() => void)[] = [];
     const next = (): void => {

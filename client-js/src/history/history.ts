@@ -5,8 +5,6 @@ import type { Change, Row } from '../core/core-types.js';
 import { type Cell, Real } from '../engine/types.js';
 import { Http, once } from '../sync/http.js';
 import { createPlatform, type Platform } from '../sync/platform.js';
-import { Servers } from '../sync/servers.js';
-import { tokenOf } from '../sync/token.js';
 import type {
   History,
   HistoryOptions,
@@ -25,11 +23,7 @@ import type {
 /** Gives access to the history of a project. */
 export function createHistory(options: HistoryOptions, overrides: Partial<Platform> = {}): History {
   const platform = createPlatform(overrides);
-  return new ServerHistory(
-    options,
-    new Http(new Servers(options.url), platform.fetch, tokenOf(options.token, platform.timers)),
-    platform,
-  );
+  return new ServerHistory(options, new Http(options, platform), platform);
 }
 
 type WireCommit = Omit<Commit, 'version'> & { v: number };

@@ -2,14 +2,11 @@
 import { decodeKey } from '../capture/wire.js';
 import { Http, once } from '../sync/http.js';
 import { createPlatform, type Platform } from '../sync/platform.js';
-import { Servers } from '../sync/servers.js';
-import { tokenOf } from '../sync/token.js';
 import type { Hit, Hits, Search, SearchTarget } from './search-api.js';
 
 /** Returns a search function for a project. */
 export function createSearch(where: SearchTarget, overrides: Partial<Platform> = {}): Search {
-  const { fetch, timers } = createPlatform(overrides);
-  const http = new Http(new Servers(where.url), fetch, tokenOf(where.token, timers));
+  const http = new Http(where, createPlatform(overrides));
   const id = once(() => http.project(where));
   return async (text, { table, within, limit, version } = {}) => {
     const query = { text: text || undefined, table, within: within?.join(','), limit, at_least: version };

@@ -10,7 +10,7 @@ import type { Db, Engine } from '../engine/types.js';
 import { StoreError, attempt } from '../errors.js';
 import { readPlace } from '../paths/read-tree.js';
 import { Paths, type Place } from '../paths/place.js';
-import { readCommits, type Identity } from '../sync/server-messages.js';
+import { readCommits } from '../sync/server-messages.js';
 import { EditValidator } from '../validate/edit.js';
 import { loadPatternEngine } from '../validate/patterns.js';
 
@@ -19,9 +19,9 @@ const CONTRACT = 'SELECT contract_hash, contract FROM main."_sharelite" WHERE id
 
 export class LoadedProject {
   readonly core: Core;
-  contract!: Contract;
-  paths!: Paths;
-  validator!: EditValidator;
+  contract: Contract;
+  paths: Paths;
+  validator: EditValidator;
   /** The contracts that the page has seen before, newest first, and the one that it was written for. */
   private earlier: readonly Contract[] = [];
   private pinned: Contract | undefined;
@@ -29,15 +29,12 @@ export class LoadedProject {
   private constructor(
     readonly db: Db,
     readonly project: string,
+    readonly engine: Engine['name'],
   ) {
-    this.readContract();
-    this.core = new Core(db, () => {
-      const before = this.contract;
-      this.readContract();
-      if (before.stamp !== this.contract.stamp) this.earlier = [before, ...this.earlier];
-      this.acceptFormer();
-      return (operation) => renamed(this.contract, operation, before);
-    });
+    this.contract = contractIn(db);
+    this.paths = new Paths(this.contract);
+    this.validator = validatorOf(this.contract);
+    this.core = new Core(db, () => this.schemaChanged());
   }
 
   /** Throws StoreError if the bytes are not a database of this project. */
@@ -48,7 +45,7 @@ export class LoadedProject {
       const [found] = db.get(POSITION) ?? [];
       if (found !== project)
         throw new StoreError('wrong_project', `the server sent the database of ${String(found)}, not of ${project}`);
-      return new LoadedProject(db, project);
+      return new LoadedProject(db, project, engine.name);
     } catch (error) {
       db?.close();
       if (error instanceof StoreError) throw error;
@@ -81,16 +78,15 @@ export class LoadedProject {
     if (this.pinned) acceptFormer(this.contract, this.pinned, true);
   }
 
-  private readContract(): void {
-    const [hash, text] = this.db.get(CONTRACT) ?? [];
-    if (typeof hash !== 'string' || typeof text !== 'string')
-      throw new StoreError('bad_file', 'the database has no contract');
-    this.contract = readContract(JSON.parse(text) as Record<string, unknown>, hash, readContractChanges(this.db));
+  /** Reads the contract again. Returns a function that translates operations from the one before. */
+  private schemaChanged(): Rename {
+    const before = this.contract;
+    this.contract = contractIn(this.db);
     this.paths = new Paths(this.contract);
-    // `openStore` waits for this. If an upgrade brings the first pattern, only the server checks it for a moment.
-    void loadPatternEngine(this.contract.document);
-    // Validation needs a model that `pinContract` does not change.
-    this.validator = new EditValidator(readContract(this.contract.document, hash));
+    this.validator = validatorOf(this.contract);
+    if (before.stamp !== this.contract.stamp) this.earlier = [before, ...this.earlier];
+    this.acceptFormer();
+    return (operation) => renamed(this.contract, operation, before);
   }
 
   /** Applies commits from messages of the server, which may overlap. */
@@ -124,8 +120,16 @@ export class LoadedProject {
   }
 }
 
-/** A project that was downloaded or read from the device. */
-export interface OpenedProject {
-  loaded: LoadedProject;
-  identity: Identity;
+function contractIn(db: Db): Contract {
+  const [hash, text] = db.get(CONTRACT) ?? [];
+  if (typeof hash !== 'string' || typeof text !== 'string')
+    throw new StoreError('bad_file', 'the database has no contract');
+  return readContract(JSON.parse(text) as Record<string, unknown>, hash, readContractChanges(db));
+}
+
+function validatorOf({ document, hash }: Contract): EditValidator {
+  // `openStore` waits for this. If an upgrade brings the first pattern, only the server checks it for a moment.
+  void loadPatternEngine(document);
+  // Validation needs a model that `pinContract` does not change.
+  return new EditValidator(readContract(document, hash));
 }

@@ -28,7 +28,8 @@ import { withPaths } from '../paths/error-paths.js';
 import { changedPaths } from '../paths/build-paths.js';
 import type { DescribeChange } from '../reactive/reactive.js';
 import { Subscriptions, type PathCallback, type QueryCallback, type RowsCallback } from '../reactive/subscriptions.js';
-import type { ServerConnection } from '../sync/connection.js';
+import { ServerConnection, type ConnectionListener } from '../sync/connection.js';
+import type { Http } from '../sync/http.js';
 import type { Accepted, Answer, Identity } from '../sync/server-messages.js';
 import type { Outbox, StoredPush } from '../sync/outbox.js';
 import type { Platform } from '../sync/platform.js';
@@ -41,6 +42,8 @@ import { StorePresence } from './presence.js';
 import { query, rejectWriting } from '../reactive/queries.js';
 import { aboutBatch, hitsOf, isOf } from './change-origin.js';
 import { Rejected, mutationOf, operationOf, idOf } from './rejected.js';
+import { Reload } from './reload.js';
+import type { OpenedProject, RowSource } from './row-source.js';
 import { Rights } from './rights.js';
 import { asStoreError } from './transaction.js';
 import { WritePath } from './writing.js';
@@ -61,7 +64,18 @@ export interface WindowChannel {
 
 export const INTERNALS = Symbol('sharelite: internals');
 
-export class LiveStore implements Store {
+export interface StoreParts {
+  source: RowSource;
+  /** The rows to start with. */
+  opened: OpenedProject;
+  http: Http;
+  outbox: Outbox;
+  platform: Platform;
+  /** Only if the project is kept on the device. */
+  channel?: WindowChannel;
+}
+
+export class LiveStore implements Store, ConnectionListener {
   readonly presence: StorePresence;
   readonly subscriptions: Subscriptions;
   private readonly onStatus = new Callbacks<[Status]>();
@@ -77,18 +91,23 @@ export class LiveStore implements Store {
   /** Actions that wait until the changefeed has reached a version. */
   private waiting: { version: number; act: () => void }[] = [];
   private reported: Pick<Status, 'connection' | 'error' | 'storage'> & Identity;
-  /** Set by `open.ts`, which creates both objects. */
-  connection!: ServerConnection;
-  /** Set if the project is kept on the device. */
-  channel: WindowChannel | undefined;
+  readonly connection: ServerConnection;
+  private readonly reloading: Reload;
+  private readonly source: RowSource;
+  readonly outbox: Outbox;
+  readonly platform: Platform;
+  readonly channel: WindowChannel | undefined;
+  loaded: LoadedProject;
 
-  constructor(
-    public loaded: LoadedProject,
-    private readonly engine: string,
-    readonly outbox: Outbox,
-    readonly platform: Platform,
-    identity: Identity,
-  ) {
+  /** The store does not connect until `connection.start` is called. */
+  constructor({ source, opened: { loaded, identity }, http, outbox, platform, channel }: StoreParts) {
+    this.source = source;
+    this.loaded = loaded;
+    this.outbox = outbox;
+    this.platform = platform;
+    this.channel = channel;
+    this.connection = new ServerConnection(platform, http, loaded.project, outbox, this);
+    this.reloading = new Reload(this, source, platform.timers);
     this.reported = { connection: 'connecting', storage: 'memory', ...identity };
     this.subscriptions = new Subscriptions(
       () => this.loaded,
@@ -112,8 +131,8 @@ export class LiveStore implements Store {
   }
 
   get status(): Status {
-    const { version } = this.loaded.core;
-    return { ...this.reported, version, pending: this.outbox.size, client: this.outbox.client, engine: this.engine };
+    const { core, engine } = this.loaded;
+    return { ...this.reported, version: core.version, pending: this.outbox.size, client: this.outbox.client, engine };
   }
 
   get contract(): { hash: string; document: Record<string, unknown> } {
@@ -311,15 +330,20 @@ export class LiveStore implements Store {
     return { cursor, digest, epoch, contract: contract.hash };
   }
 
+  accepts(identity: Identity): boolean {
+    return this.source.accepts?.(identity) ?? true;
+  }
+
   welcome(identity: Identity): void {
     this.reported = { ...this.reported, ...identity };
     this.onStatus.emit(this.status);
     this.presence.welcome();
+    this.source.keepIdentity?.(identity);
   }
 
-  commits(commits: ServerCommit[], digest: string): void {
+  commits(commits: ServerCommit[], digest: string, text: string): void {
     const { own } = this.outbox;
-    const rebased = this.loaded.core.receive(this.platform.select?.(commits) ?? commits, [], own);
+    const rebased = this.loaded.core.receive(this.source.select?.(commits, own) ?? commits, [], own);
     this.loaded.core.position.digest = digest;
     this.onCommits.emit(commits);
     for (const commit of commits) {
@@ -329,6 +353,8 @@ export class LiveStore implements Store {
     this.rebased(rebased, aboutBatch(commits, own));
     this.runDue();
     this.onStatus.emit(this.status);
+    this.source.keepCommits?.(text);
+    this.reloading.trusted();
   }
 
   private own(commit: ServerCommit, id: Sent['id']): void {
@@ -371,6 +397,10 @@ export class LiveStore implements Store {
     this.onStatus.emit(this.status);
   }
 
+  peersChanged(peers: Record<string, Tree>, users: Record<string, Sender>): void {
+    this.presence.received(peers, users);
+  }
+
   signalled(topic: string, data: unknown, from: string, by: Sender): void {
     this.topics.get(topic)?.emit(data, from, by);
   }
@@ -383,6 +413,10 @@ export class LiveStore implements Store {
     this.reported = { ...rest, connection, ...defined({ error: known }) };
     if (connection !== 'online') this.presence.replace();
     this.onStatus.emit(this.status);
+  }
+
+  reload(reason: Error): void {
+    void this.reloading.run(reason);
   }
 
   /**

@@ -1,5 +1,5 @@
 /**
- * The websocket connection to the server: connects, reconnects and resumes the changefeed.
+ * The connection to the server: connects, reconnects and resumes the changefeed.
  *
  * It does not interpret rows. Messages go to the listener. If it throws, or a message contradicts earlier ones, the
  * local rows do not match the server's, and `reload` is called.
@@ -10,7 +10,7 @@ import { StoreError, report } from '../errors.js';
 import { NamedTimers } from './named-timers.js';
 import { Backoff } from './backoff.js';
 import { IncomingFeed } from './feed.js';
-import type { Http, Token } from './http.js';
+import type { Http } from './http.js';
 import {
   readMessage,
   type Answer,
@@ -20,10 +20,10 @@ import {
   type Identity,
 } from './server-messages.js';
 import type { Outbox } from './outbox.js';
-import type { Platform, Socket } from './platform.js';
-import type { Servers } from './servers.js';
+import type { Platform } from './platform.js';
 import { PushSender } from './push-sender.js';
 import { expiryOf } from './token.js';
+import type { Transport } from './transport.js';
 
 export interface ConnectionListener {
   /** The position at which the changefeed should continue. */
@@ -36,18 +36,11 @@ export interface ConnectionListener {
   commits(commits: ServerCommit[], digest: string, text: string): void;
   /** An answer outside the changefeed. It may be for a commit that the feed has passed or cannot deliver. */
   answered(answer: Answer): void;
-  presence(peers: Record<string, Tree>, users: Record<string, Sender>): void;
-  signal(topic: string, data: unknown, from: string, by: Sender): void;
+  peersChanged(peers: Record<string, Tree>, users: Record<string, Sender>): void;
+  signalled(topic: string, data: unknown, from: string, by: Sender): void;
   state(connection: Connection, error: Status['error']): void;
   /** The local rows may not match the server's and must be loaded again. The connection is paused. */
   reload(reason: Error): void;
-}
-
-export interface ProjectAddress {
-  servers: Servers;
-  project: string;
-  /** Whether the user can log in again while the page is open: with a token function, or with a cookie. */
-  renewable: boolean;
 }
 
 /** Errors that would occur again after a reconnect. */
@@ -64,7 +57,8 @@ const RENEW_MARGIN_MS = 30_000;
 const MAX_TIMER_MS = 86_400_000;
 
 export class ServerConnection {
-  private socket: Socket | undefined;
+  /** Undefined while there is no connection. */
+  private transport: Transport | undefined;
   private welcomed = false;
   private running = false;
   private incoming: IncomingFeed | undefined;
@@ -80,10 +74,9 @@ export class ServerConnection {
   private readonly sender: PushSender;
 
   constructor(
-    private readonly platform: Platform,
-    private readonly place: ProjectAddress,
-    private readonly token: Token,
-    http: Http,
+    private readonly platform: Pick<Platform, 'transport' | 'timers' | 'awake' | 'offline'>,
+    private readonly http: Http,
+    private readonly project: string,
     private readonly outbox: Outbox,
     private readonly listener: ConnectionListener,
   ) {
@@ -98,7 +91,7 @@ export class ServerConnection {
       answered: (answer: Answer) => listener.answered(answer),
       cursor: () => listener.position().cursor,
     };
-    this.sender = new PushSender(outbox, wire, http, place.project, this.timers, this.backoff);
+    this.sender = new PushSender(outbox, wire, http, project, this.timers, this.backoff);
   }
 
   get limits(): Limits {
@@ -119,15 +112,10 @@ export class ServerConnection {
     this.drop();
   }
 
-  /** Replaces the open connection without a delay. */
-  reconnect(): void {
-    this.drop();
-    void this.connect();
-  }
-
   /** Sends a message if connected. Returns whether it was. */
   sendMessage(message: Record<string, unknown>): boolean {
-    return this.welcomed && this.send(JSON.stringify(message));
+    if (this.welcomed) this.send(JSON.stringify(message));
+    return this.welcomed;
   }
 
   /** Sends mutations that wait in the outbox. */
@@ -138,25 +126,25 @@ export class ServerConnection {
   private async connect(): Promise<void> {
     this.listener.state('connecting', undefined);
     try {
-      const token = await this.token();
-      if (this.running && this.socket === undefined) this.open(token);
+      const token = await this.http.token();
+      if (this.running && this.transport === undefined) this.open(token);
     } catch (error) {
       this.retry({ code: 'unreachable', message: String(error) });
     }
   }
 
   private open(token: string | undefined): void {
-    const socket = this.platform.socket(
-      `${this.place.servers.base.replace(/^http/, 'ws')}/v1/projects/${encodeURIComponent(this.place.project)}/live`,
-    );
-    this.socket = socket;
+    const url = `${this.http.servers.base.replace(/^http/, 'ws')}/v1/projects/${encodeURIComponent(this.project)}/live`;
     this.goodbye = undefined;
-    const ifCurrent = (fn: () => void): void => void (this.socket === socket && fn());
-    socket.onopen = () => ifCurrent(() => this.hello(token));
-    socket.onmessage = ({ data }) => ifCurrent(() => this.receive(data));
-    socket.onclose = () => ifCurrent(() => this.lost());
-    // Every error is followed by a close event.
-    socket.onerror = () => undefined;
+    this.transport = this.platform.transport(url, {
+      opened: () => this.hello(token),
+      received: (text) => this.receive(text),
+      closed: () => this.lost(),
+      reconnect: () => {
+        this.drop();
+        void this.connect();
+      },
+    });
     this.timers.set('watch', WELCOME_TIMEOUT_MS, () => this.lost());
   }
 
@@ -176,11 +164,11 @@ export class ServerConnection {
     this.renewLater(token);
   }
 
-  private receive(data: unknown): void {
+  private receive(text: string): void {
     this.lastReceived = this.platform.timers.elapsed();
     try {
-      const message = readMessage(data);
-      if (this.welcomed || BEFORE_WELCOME.has(message.type)) this.handle(message, data as string);
+      const message = readMessage(text);
+      if (this.welcomed || BEFORE_WELCOME.has(message.type)) this.handle(message, text);
       else throw new StoreError('reset', `expected \`welcome\`, got \`${message.type}\``);
     } catch (error) {
       this.pause();
@@ -207,9 +195,9 @@ export class ServerConnection {
       case 'reset':
         throw new StoreError('reset', message.reason);
       case 'presence':
-        return this.listener.presence(message.peers, message.users);
+        return this.listener.peersChanged(message.peers, message.users);
       case 'signal':
-        return this.listener.signal(message.topic, message.data, message.from, message.by);
+        return this.listener.signalled(message.topic, message.data, message.from, message.by);
       case 'goodbye':
         this.goodbye = message;
         return;
@@ -221,7 +209,7 @@ export class ServerConnection {
 
   private accept(welcome: Welcome): void {
     const { epoch, cursor } = this.listener.position();
-    if (welcome.project !== this.place.project)
+    if (welcome.project !== this.project)
       throw new StoreError('reset', `the server answered for project ${welcome.project}`);
     if (welcome.epoch !== epoch) throw new StoreError('reset', 'the log of the project was replaced');
     if (welcome.version < cursor)
@@ -260,16 +248,19 @@ export class ServerConnection {
     const { goodbye } = this;
     this.drop();
     if (!this.running) return;
-    this.place.servers.next();
+    this.http.servers.next();
     const error = {
       code: goodbye?.code ?? 'unreachable',
       message: goodbye?.message || 'the connection to the server was lost',
     };
     const unauthenticated = goodbye?.code === 'unauthenticated';
-    if (unauthenticated && this.place.renewable && !this.tokenWasRejected) {
+    if (unauthenticated && this.http.canRenewToken && !this.tokenWasRejected) {
       this.tokenWasRejected = true;
       void this.connect();
-    } else if (goodbye !== undefined && (FATAL_CODES.has(goodbye.code) || (unauthenticated && !this.place.renewable))) {
+    } else if (
+      goodbye !== undefined &&
+      (FATAL_CODES.has(goodbye.code) || (unauthenticated && !this.http.canRenewToken))
+    ) {
       this.listener.state('offline', error);
     } else this.retry(error, goodbye?.retryAfter);
   }
@@ -293,7 +284,7 @@ export class ServerConnection {
    * device itself.
    */
   private onOffline(): void {
-    if (this.socket !== undefined) this.retry({ code: 'unreachable', message: 'this device has no network' });
+    if (this.transport !== undefined) this.retry({ code: 'unreachable', message: 'this device has no network' });
   }
 
   /** Connections can die silently, so the server gets a ping after a period of silence. */
@@ -309,12 +300,12 @@ export class ServerConnection {
    */
   private ping(): void {
     const sentAt = this.platform.timers.elapsed();
-    const unsent = this.socket?.bufferedAmount ?? 0;
+    const unsent = this.transport?.unsentBytes ?? 0;
     this.sendMessage({ type: 'ping' });
     this.timers.set('watch', this.pongTimeout, () => {
       const isLate = this.platform.timers.elapsed() - sentAt > this.pongTimeout + TIMER_SLACK_MS;
       if (this.lastReceived >= sentAt) return this.watch();
-      if (isLate || (this.socket?.bufferedAmount ?? 0) < unsent) return this.ping();
+      if (isLate || (this.transport?.unsentBytes ?? 0) < unsent) return this.ping();
       this.pongTimeout = Math.min(2 * this.pongTimeout, MAX_PONG_TIMEOUT_MS);
       this.lost();
     });
@@ -322,7 +313,7 @@ export class ServerConnection {
 
   private renewLater(token: string | undefined): void {
     const expiry = expiryOf(token);
-    if (expiry === undefined || !this.place.renewable) return;
+    if (expiry === undefined || !this.http.canRenewToken) return;
     const wait = expiry - this.platform.timers.now() - RENEW_MARGIN_MS;
     // With a wrong local clock, every token may look expired. The server ends the session when the token really
     // expires.
@@ -334,33 +325,23 @@ export class ServerConnection {
   /** If this fails, the server ends the session in time, and the next connection asks for a new token. */
   private async renew(): Promise<void> {
     try {
-      const token = await this.token();
+      const token = await this.http.token();
       if (token !== undefined && this.sendMessage({ type: 'auth', token })) this.renewLater(token);
     } catch (error) {
       report(error);
     }
   }
 
-  private send(text: string): boolean {
-    try {
-      this.socket?.send(text);
-      return this.socket !== undefined;
-    } catch {
-      // The socket is closing. `onclose` follows, and everything is sent again.
-      return false;
-    }
+  private send(text: string): void {
+    this.transport?.send(text);
   }
 
   private drop(): void {
-    const { socket } = this;
-    this.socket = undefined;
+    const { transport } = this;
+    this.transport = undefined;
     this.welcomed = false;
     this.timers.cancelAll();
-    try {
-      socket?.close(1000, '');
-    } catch {
-      // The socket was never opened.
-    }
+    transport?.close();
   }
 }
 

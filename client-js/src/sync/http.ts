@@ -5,8 +5,9 @@ import type { OpenOptions } from '../api.js';
 import { skippedOf } from '../capture/wire.js';
 import { StoreError } from '../errors.js';
 import { readIdentity, readRejection, type Accepted, type Identity } from './server-messages.js';
-import type { Fetch } from './platform.js';
-import type { Servers } from './servers.js';
+import type { Fetch, Platform } from './platform.js';
+import { Servers } from './servers.js';
+import { tokenOf } from './token.js';
 
 export type Token = () => Promise<string | undefined>;
 
@@ -15,12 +16,29 @@ type Json = Record<string, unknown>;
 /** Milliseconds after which another cluster node is tried, if there is one. */
 const FAILOVER_TIMEOUT_MS = 10_000;
 
+/** A project's whole database, and the user who has downloaded it. */
+export interface ProjectFile {
+  project: string;
+  bytes: Uint8Array<ArrayBuffer>;
+  identity: Identity;
+}
+
 export class Http {
+  readonly servers: Servers;
+  readonly token: Token;
+  /** Whether the user can log in again while the page is open: with a token function, or with a cookie. */
+  readonly canRenewToken: boolean;
+  private readonly fetch: Fetch;
+
   constructor(
-    readonly servers: Servers,
-    private readonly fetch: Fetch,
-    readonly token: Token,
-  ) {}
+    { url, token }: { url?: OpenOptions['url']; token?: OpenOptions['token'] },
+    { fetch, timers }: Pick<Platform, 'fetch' | 'timers'>,
+  ) {
+    this.servers = new Servers(url);
+    this.token = tokenOf(token, timers);
+    this.canRenewToken = typeof token !== 'string';
+    this.fetch = fetch;
+  }
 
   /** The id of the project that the options refer to. */
   async project({ project, contract }: Pick<OpenOptions, 'project' | 'contract'>): Promise<string> {
@@ -43,11 +61,11 @@ export class Http {
   }
 
   /** Loads the whole database. The file contains its version; the header only repeats it. */
-  async file(project: string): Promise<{ bytes: Uint8Array<ArrayBuffer>; identity: Identity }> {
+  async file(project: string): Promise<ProjectFile> {
     return this.request('GET', `/projects/${encodeURIComponent(project)}/db`, async (response) => {
       const rights = JSON.parse(response.headers.get('sharelite-rights') ?? '{}') as Json;
       const bytes = new Uint8Array(await response.arrayBuffer());
-      return { bytes, identity: readIdentity(rights) };
+      return { project, bytes, identity: readIdentity(rights) };
     });
   }
 
@@ -90,11 +108,13 @@ export class Http {
     path: string,
     read: (response: Response) => Promise<T>,
     body: string | null = null,
+    accept?: string,
   ): Promise<T> {
     const token = await this.token();
     const headers: Record<string, string> = {
       ...(token === undefined ? {} : { Authorization: `Bearer ${token}` }),
       ...(body === null ? {} : { 'Content-Type': 'application/json' }),
+      ...(accept === undefined ? {} : { Accept: accept }),
     };
     for (let remaining = this.servers.count; ; remaining--) {
       const url = `${this.servers.base}/v1${path}`;

@@ -22,8 +22,7 @@ const RETRY_TIMER = 'again';
 
 export interface Wire {
   readonly live: boolean;
-  /** Returns whether the message could be sent. */
-  send(text: string): boolean;
+  send(text: string): void;
   /** An answer outside the changefeed. */
   answered(answer: Answer): void;
   cursor(): number;
@@ -60,7 +59,7 @@ export class PushSender {
         if (next.first) void this.post(next.id, next.text);
         return;
       }
-      if (!this.wire.send(next.text)) return;
+      this.wire.send(next.text);
       this.outbox.markSent(next.id);
     }
   }

@@ -25,7 +25,7 @@ export async function downloadFile(
   reader: SnapshotReader,
   request: AsyncTransport,
   progress: (bytes: number) => void,
-): Promise<Uint8Array> {
+): Promise<Uint8Array<ArrayBuffer>> {
   const { snapshot } = reader;
   const download = reader.interruptedDownload ?? startDownload(reader);
   reader.interruptedDownload = undefined;

@@ -4,6 +4,7 @@ import { StoreError } from '../errors.js';
 import { Http } from '../sync/http.js';
 import { within } from '../sync/timeouts.js';
 import { createPlatform, type Platform } from '../sync/platform.js';
+import { readIdentity } from '../sync/server-messages.js';
 import { Servers } from '../sync/servers.js';
 import { tokenOf } from '../sync/token.js';
 import type { JoinOptions, Viewer, ViewerOptions } from './viewer-api.js';
@@ -48,8 +49,11 @@ export async function openViewerOn(
     // The error surfaces when `starting` is awaited.
     starting.catch(() => undefined);
     const source = await sourceOf(options, platform);
-    const openLive = (file: () => Promise<Uint8Array>, snapshot: Snapshot, joining: JoinOptions): Promise<Store> =>
-      join(file, snapshot, { ...options, ...joining }, platform);
+    const openLive = (
+      file: () => Promise<Uint8Array<ArrayBuffer>>,
+      snapshot: Snapshot,
+      joining: JoinOptions,
+    ): Promise<Store> => join(file, snapshot, { ...options, ...joining }, platform);
     viewer = new LazyViewer(
       await source.newest(true),
       calls,
@@ -77,7 +81,7 @@ async function sourceOf(
   if (project === undefined)
     throw new StoreError('invalid', 'set `project`, or `base` to the URL of a published folder');
   const server = new Servers(url).base;
-  const id = await new Http(new Servers(server), fetch, tokenOf(token, timers)).project({ project });
+  const id = await new Http({ url: server, token }, { fetch, timers }).project({ project });
   return new ServerSource(server, id, fetch, tokenOf(token, timers));
 }
 
@@ -97,7 +101,7 @@ function pollForSnapshots(viewer: LazyViewer, seconds: number, { timers }: Platf
  * rights.
  */
 async function join(
-  file: () => Promise<Uint8Array>,
+  file: () => Promise<Uint8Array<ArrayBuffer>>,
   { project }: Snapshot,
   options: ViewerOptions & JoinOptions,
   platform: Platform,
@@ -105,9 +109,7 @@ async function join(
   const { device, engine, token, wasmUrl } = options;
   const url = new Servers(options.url).base;
   const rights = await new ServerSource(url, project, platform.fetch, tokenOf(token, platform.timers)).rights();
-  let downloaded: Response | undefined = new Response((await file()) as BodyInit, {
-    headers: { 'Sharelite-Rights': rights },
-  });
+  const downloaded = { project, bytes: await file(), identity: readIdentity(JSON.parse(rights)) };
   const { openStoreOn } = await import('../store/open-store.js');
   const storeOptions: OpenOptions = {
     // The copy on the device is found by the name or id with which the application opens the project.
@@ -117,13 +119,5 @@ async function join(
     ...(token === undefined ? {} : { token }),
     ...(wasmUrl === undefined ? {} : { wasmUrl }),
   };
-  const address = `${url}/v1/projects/${encodeURIComponent(project)}/db`;
-  const store = await openStoreOn(storeOptions, {
-    ...platform,
-    fetch: (requested, init) =>
-      requested === address && downloaded ? Promise.resolve(downloaded) : platform.fetch(requested, init),
-  });
-  // Later downloads must get the current file.
-  downloaded = undefined;
-  return store;
+  return openStoreOn(storeOptions, platform, downloaded);
 }

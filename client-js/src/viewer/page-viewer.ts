@@ -52,7 +52,7 @@ export class LazyViewer implements Viewer {
     platform: Pick<ViewerInternals, 'timers' | 'sign'>,
     budget: Budget,
     private readonly openLive: (
-      file: () => Promise<Uint8Array>,
+      file: () => Promise<Uint8Array<ArrayBuffer>>,
       snapshot: Snapshot,
       options: JoinOptions,
     ) => Promise<Store>,
@@ -138,7 +138,7 @@ export class LazyViewer implements Viewer {
     return this.refreshing;
   }
 
-  async export(progress: JoinOptions['progress'] = () => undefined): Promise<Uint8Array> {
+  async export(progress: JoinOptions['progress'] = () => undefined): Promise<Uint8Array<ArrayBuffer>> {
     this.mustBeOpen();
     const { size } = this.snapshot;
     return this.sender.withRetries(() =>

@@ -11,7 +11,7 @@ import { TRANSIENT_CODES, SnapshotResponses, type RangeResponse, type Piece, typ
 import { Meter } from './traffic.js';
 
 /** Sends a request and waits for the response. Throws StoreError `unreachable`. */
-export type Transport = (url: string, headers: Record<string, string>) => RangeResponse;
+export type SyncTransport = (url: string, headers: Record<string, string>) => RangeResponse;
 
 export interface ReaderOptions {
   /** Maximum size of the cached blocks in bytes. */
@@ -25,7 +25,7 @@ export interface ReaderOptions {
 
 /** The whole file, and the parts of it that are not loaded yet. */
 export interface Download {
-  file: Uint8Array;
+  file: Uint8Array<ArrayBuffer>;
   missing: Span[];
 }
 
@@ -54,7 +54,7 @@ export class SnapshotReader {
 
   constructor(
     readonly snapshot: Snapshot,
-    private readonly transport: Transport,
+    private readonly transport: SyncTransport,
     { cacheBytes, maxDownloadBytes, etagIsHash, sameOrigin }: ReaderOptions,
     /** Counts all traffic. */
     readonly total = new Meter(),

@@ -1,6 +1,6 @@
 /** HTTP requests in a browser's worker: synchronous ones for SQLite, and asynchronous ones. */
 import { StoreError } from '../errors.js';
-import { rangesRequiredError, type Transport } from '../viewer/snapshot-reader.js';
+import { rangesRequiredError, type SyncTransport } from '../viewer/snapshot-reader.js';
 import type { AsyncTransport } from '../viewer/download-rest.js';
 import { withoutQuery } from '../viewer/verify-responses.js';
 import { withTimeouts } from '../sync/timeouts.js';
@@ -12,7 +12,7 @@ const TIMEOUT = 30_000;
 const fetchWithTimeouts = withTimeouts((url, init) => fetch(url, init), timers);
 
 /** Synchronous requests are only allowed in workers. */
-export const transport: Transport = (url, headers) => {
+export const transport: SyncTransport = (url, headers) => {
   const request = new XMLHttpRequest();
   request.open('GET', url, false);
   request.responseType = 'arraybuffer';

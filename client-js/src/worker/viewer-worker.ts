@@ -9,7 +9,7 @@ import { openFile, type Sqlite3 } from '../engine/sqlite-wasm.js';
 import type { Db } from '../engine/types.js';
 import { StoreError } from '../errors.js';
 import type { Snapshot } from '../viewer/snapshot.js';
-import { SnapshotReader, type Transport } from '../viewer/snapshot-reader.js';
+import { SnapshotReader, type SyncTransport } from '../viewer/snapshot-reader.js';
 import { fetchFirstSpan, downloadFile, type AsyncTransport } from '../viewer/download-rest.js';
 import { Meter, type Budget, type Traffic } from '../viewer/traffic.js';
 import { FILE_NAME, FILE_SYSTEM, SnapshotFileSystem } from '../viewer/vfs.js';
@@ -30,7 +30,7 @@ import type {
 /** What the worker needs from its environment. Tests replace it. */
 export interface WorkerEnvironment {
   sqlite3(wasmUrl: string | undefined): Promise<Sqlite3>;
-  transport: Transport;
+  transport: SyncTransport;
   asyncTransport: AsyncTransport;
   sameOrigin(url: string): boolean;
   /** Whether the page still waits for the answer. */

@@ -45,7 +45,7 @@ export interface ViewerResults {
   read: Tree | undefined;
   query: Record<string, Value>[];
   address: undefined;
-  file: Uint8Array;
+  file: Uint8Array<ArrayBuffer>;
 }
 
 export interface SerializedError {

@@ -2,7 +2,7 @@
 import type { Files, Output } from '../../src/device/device-files.js';
 import { DeviceStore, type DeviceStoreHost } from '../../src/device/device-store.js';
 import type { DeviceWorkerPort } from '../../src/device/device-messages.js';
-import type { Socket } from '../../src/sync/platform.js';
+import type { Socket } from '../../src/sync/transport.js';
 import type { Timers } from '../../src/sync/timers.js';
 import type { Channel, DevicePlatform } from '../../src/device/device-platform.js';
 

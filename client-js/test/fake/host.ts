@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { StoreError } from '../../src/errors.js';
 import type { Snapshot } from '../../src/viewer/snapshot.js';
 import type { RangeResponse } from '../../src/viewer/verify-responses.js';
-import type { Transport } from '../../src/viewer/snapshot-reader.js';
+import type { SyncTransport } from '../../src/viewer/snapshot-reader.js';
 import { rangesRequiredError } from '../../src/viewer/snapshot-reader.js';
 import type { AsyncTransport } from '../../src/viewer/download-rest.js';
 
@@ -65,7 +65,7 @@ export class FileHost {
     this.snapshot = { project, version, url, size: file.length, pageSize, hash: hashOf(file) };
   }
 
-  readonly transport: Transport = (_, headers) => {
+  readonly transport: SyncTransport = (_, headers) => {
     const [, from, last] = /^bytes=(\d+)-(\d+)$/.exec(headers.Range!)!.map(Number) as [number, number, number];
     const request = { from, to: last + 1, headers };
     this.requests.push(request);

@@ -1,5 +1,6 @@
 /** A controlled environment: a clock that tests advance, and sockets that end in a fake server. */
-import type { Platform, Socket } from '../../src/sync/platform.js';
+import type { Platform } from '../../src/sync/platform.js';
+import type { Socket } from '../../src/sync/transport.js';
 
 export class Clock {
   time = 1_000_000;

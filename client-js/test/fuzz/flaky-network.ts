@@ -1,6 +1,7 @@
 /** A network that drops connections and repeats and reorders messages, with shortened waiting times. */
 import WebSocket from 'ws';
-import type { Platform, Socket } from '../../src/sync/platform.js';
+import type { Platform } from '../../src/sync/platform.js';
+import type { Socket } from '../../src/sync/transport.js';
 import type { Random } from './random.js';
 
 export class FlakyNetwork {

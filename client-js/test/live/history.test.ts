@@ -4,7 +4,7 @@ import { WebSocket } from 'ws';
 import { createHistory } from '../../src/history/history.js';
 import { showPastVersion } from '../../src/history/past-version.js';
 import { createSearch } from '../../src/search/search.js';
-import type { Socket } from '../../src/sync/platform.js';
+import type { Socket } from '../../src/sync/transport.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import { contractWith } from '../fuzz/editors.js';
 import { ServerProcess } from '../fuzz/server-process.js';

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
 import { undoManagerOf } from '../../src/bindings/source.js';
 import { openPartialStore } from '../../src/partial/partial-store.js';
-import type { Socket } from '../../src/sync/platform.js';
+import type { Socket } from '../../src/sync/transport.js';
 import { ServerProcess } from '../fuzz/server-process.js';
 import { until } from '../helpers.js';
 

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import WebSocket from 'ws';
 import type { Store } from '../../src/api.js';
 import { openStoreOn } from '../../src/store/open-store.js';
-import type { Socket } from '../../src/sync/platform.js';
+import type { Socket } from '../../src/sync/transport.js';
 import { ServerProcess } from '../fuzz/server-process.js';
 import { until } from '../helpers.js';
 

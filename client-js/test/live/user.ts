@@ -2,7 +2,7 @@
 import WebSocket from 'ws';
 import type { Store } from '../../src/api.js';
 import { openStoreOn } from '../../src/store/open-store.js';
-import type { Socket } from '../../src/sync/platform.js';
+import type { Socket } from '../../src/sync/transport.js';
 import type { FakeDevice } from '../fake/device.js';
 import { until } from '../helpers.js';
 
