@@ -2,6 +2,8 @@ import { defineConfig } from 'vitest/config';
 
 /** `make test-long` runs some tests with thirty times as many cases. */
 const TIMEOUT_MS = process.env['SHARELITE_LONG'] ? 1_800_000 : 60_000;
+/** These took more than a quarter of the time of all unit tests, so `make test` leaves them to the slow lane. */
+const SLOW_UNIT_TESTS = ['move', 'device', 'viewer'].map((name) => `test/unit/${name}.test.ts`);
 
 export default defineConfig({
   test: {
@@ -9,7 +11,10 @@ export default defineConfig({
     hookTimeout: 60_000,
     // The lanes of tests/README.md.
     projects: [
-      { extends: true, test: { name: 'quick', include: ['test/unit/*.test.ts'], env: { ONE_ENGINE: '1' } } },
+      {
+        extends: true,
+        test: { name: 'quick', include: ['test/unit/*.test.ts'], exclude: SLOW_UNIT_TESTS, env: { ONE_ENGINE: '1' } },
+      },
       { extends: true, test: { name: 'all', include: ['test/**/*.test.ts'] } },
     ],
   },
