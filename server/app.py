@@ -17,7 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager, closing
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from msgspec import Struct
 from starlette.applications import Starlette
@@ -35,12 +35,12 @@ from .backup.backup_worker import BackupWorker
 from .backup.restore_service import RestoreService
 from .catalog.catalog import Catalog
 from .catalog.catalog_records import NodeRecord
+from .catalog.project_folders import NodeResources
 from .catalog.snapshot_maintenance import SnapshotMaintenance
 from .catalog.text_compaction import TextCompaction
 from .cluster.cluster_config import ClusterConfig
 from .cluster.node_links import NodeLinks
 from .cluster.raft_port import RaftPort
-from .cluster.single_node import SingleNode
 from .config import LOOPBACK_HOSTS, BackupPolicy, Limits, Settings, SnapshotPolicy
 from .errors import ShareliteError, Unavailable
 from .metrics import Metrics
@@ -49,10 +49,14 @@ from .project.isolated_validation import validate_in_query_processes
 from .project.queries import QueryProcesses
 from .project.worker_pool import Workers
 from .replication.cluster_node import ClusterNode
+from .replication.forwarded_requests import ForwardedRequest
 from .replication.joining import resolve_identity
+from .replication.node import Node
+from .replication.single_server import SingleServer
 from .schema.contract import Contract
 from .schema.contract_files import SUFFIX, read
 from .service.follower_requests import answer_follower
+from .service.leader_sql import SqlForLeader
 from .service.permissions import Authorizer
 from .service.services import Backup, Services
 from .storage.directory_lock import DirectoryLock
@@ -165,7 +169,7 @@ class Sharelite(Starlette):
         self.metrics = Metrics()
         self._cluster = cluster
         #: Called with a reason if this cluster node has to stop. The process that runs it decides how.
-        self.ended: Callable[[str], None] = lambda why: logger.critical("this node must stop: %s", why)
+        self.on_fatal_error: list[Callable[[str], None]] = []
         self._authorizer = Authorizer(authenticate, settings.public)
         self._functions: dict[str, ServerFunction] = {}
         super().__init__(
@@ -175,9 +179,8 @@ class Sharelite(Starlette):
         self.state.backend = None
 
     def build_middleware_stack(self) -> ASGIApp:
-        """One layer around the routes instead of Starlette's two, and those that the application has added."""
-        routes = self.router if self._cluster is None else LeaderProxy(self.router)
-        app: ASGIApp = RequestGuard(routes, self.settings, self.metrics)
+        """Our layers around the routes instead of Starlette's, and those that the application has added."""
+        app: ASGIApp = RequestGuard(LeaderProxy(self.router), self.settings, self.metrics)
         for added, args, kwargs in reversed(self.user_middleware):
             app = added(app, *args, **kwargs)
         return app
@@ -259,11 +262,12 @@ class Sharelite(Starlette):
             )
             chunk_worker = stack.enter_context(closing(ChunkWorker(data / "chunks")))
             finish_leaving(Files(), data)
-            snapshots = SnapshotStores(Files(in_cluster=cluster is not None), data, chunk_worker)
-            opened = (
-                self._standalone(workers, snapshots) if cluster is None else self._node(cluster, workers, snapshots)
-            )
-            backend = await self._start_services(await stack.enter_async_context(opened), workers, stack)
+            files = Files(in_cluster=cluster is not None)
+            snapshots = SnapshotStores(files, data, chunk_worker)
+            resources = NodeResources(files, data, workers, self._functions, snapshots, self.settings.limits)
+            opened = self._single_server(resources) if cluster is None else self._cluster_node(resources, cluster)
+            node, signer = await stack.enter_async_context(opened)
+            backend = await self._start_services(node, signer, workers, stack)
             backend.sockets.start()
             self.state.backend = backend
             try:
@@ -272,9 +276,9 @@ class Sharelite(Starlette):
                 await self.disconnect_clients()
                 self.state.backend = None
 
-    async def _start_services(self, parts: _Parts, workers: Workers, stack: AsyncExitStack) -> Backend:
+    async def _start_services(self, node: Node, signer: Signer, workers: Workers, stack: AsyncExitStack) -> Backend:
         """Start the services around a catalog. They stop before it is closed."""
-        catalog, signer, node = parts
+        catalog = node.catalog
         settings = self.settings
         files = Files()
         data = self.settings.data
@@ -282,16 +286,15 @@ class Sharelite(Starlette):
         exports = ExportService(files, data)
         maintenance = SnapshotMaintenance(catalog, settings.snapshots, workers.reads)
         texts = TextCompaction(catalog)
-        backup = None if settings.backup is None else self._backup(settings.backup, catalog)
+        backup = None if settings.backup is None else self._backup(settings.backup, node)
         services = Services(catalog, self._authorizer, self.metrics, signer, node, imports, exports, texts, backup)
         sockets = WebSockets(services, settings)
         backend = Backend(services, sockets, settings)
         services.on_access_change.append(sockets.update_rights)
         catalog.on_stop.append(backend.on_project_stopped)
-        if node is not None:
-            node.replicated_catalog.on_project_change.append(sockets.update_rights)
-            node.divergence.on_quarantine.append(backend.disconnect)
-            node.links.handle("sql", partial(answer_follower, services, node))
+        catalog.on_withdraw.append(backend.disconnect)
+        catalog.on_record_change.append(sockets.update_rights)
+        node.links.handle(SqlForLeader, partial(answer_follower, services))
         for start in (imports.start, exports.start):
             await asyncio.get_running_loop().run_in_executor(workers.reads, start)
         stack.push_async_callback(exports.close)
@@ -301,11 +304,12 @@ class Sharelite(Starlette):
             stack.push_async_callback(service.close)
         return backend
 
-    def _backup(self, address: str, catalog: Catalog) -> Backup:
+    def _backup(self, address: str, node: Node) -> Backup:
+        catalog = node.catalog
         data = self.settings.data
         policy = self.settings.backup_policy
         worker = BackupWorker(address, data, policy)
-        scheduler = BackupScheduler(catalog, worker, data, policy)
+        scheduler = BackupScheduler(catalog, worker, data, policy, node.shares_backup)
         catalog.on_missing_rows.append(scheduler.fetch_rows)
         catalog.on_close.append(scheduler.on_project_closed)
         return Backup(
@@ -313,30 +317,25 @@ class Sharelite(Starlette):
         )
 
     @asynccontextmanager
-    async def _standalone(self, workers: Workers, snapshots: SnapshotStores) -> AsyncIterator[_Parts]:
-        """A standalone server."""
-        files = Files()
-        if in_cluster(self.settings.data):
-            raise ClusterIdentity(self.settings.data)
-        logger.info("node", extra={"node": identity(files, self.settings.data).node})
-        data = self.settings.data
-        limits = self.settings.limits
-        catalog = Catalog(files, data, workers, SingleNode(), self._functions, snapshots, limits=limits)
+    async def _single_server(self, resources: NodeResources) -> AsyncIterator[tuple[Node, Signer]]:
+        files = resources.files
+        data = resources.data
+        if in_cluster(data):
+            raise ClusterIdentity(data)
+        logger.info("node", extra={"node": identity(files, data).node})
+        server = SingleServer(resources)
         try:
-            await catalog.start()
-            for node in catalog.nodes:  # left over from a cluster that this server belonged to
-                await catalog.drop_node(node)
-            await self._put_contracts(catalog, self._contracts())
-            yield _Parts(catalog, signer(files, self.settings.data))
+            await server.start()
+            await self._put_contracts(server.catalog, self._contracts())
+            yield server, signer(files, data)
         finally:
-            await catalog.close()
+            await server.close()
 
     @asynccontextmanager
-    async def _node(self, member: InCluster, workers: Workers, snapshots: SnapshotStores) -> AsyncIterator[_Parts]:
-        """A cluster node. It hands over leadership before anything is closed."""
+    async def _cluster_node(self, resources: NodeResources, member: InCluster) -> AsyncIterator[tuple[Node, Signer]]:
         contracts = self._contracts()
-        files = Files(in_cluster=True)
-        data = self.settings.data
+        files = resources.files
+        data = resources.data
         node_identity = identity(files, data, member.config.cluster, member.config.node)
         logger.info("node", extra={"node": node_identity.node, "incarnation": node_identity.incarnation})
         config = member.config
@@ -345,31 +344,25 @@ class Sharelite(Starlette):
             await links.listen(config.me.peer)
             links.connect({name: address.peer for name, address in config.nodes.items()})
             node_identity, joins = await resolve_identity(config, node_identity, files, data, links)
+            node = ClusterNode(
+                resources, config, member.port(config, node_identity, data, joins), links, self._report_fatal_error,
+                after_election=lambda catalog: self._put_contracts(catalog, contracts),
+            )  # fmt: skip
         except BaseException:
             await links.close()
             raise
         me = NodeRecord(node_identity.node, node_identity.incarnation, config.me.raft, config.me.peer, config.me.url)
-        node = ClusterNode(
-            config, member.port(config, node_identity, data, joins), links, files, data,
-            stop_server=lambda why: self.ended(why),
-            after_election=lambda catalog: self._put_contracts(catalog, contracts),
-        )  # fmt: skip
-        cluster = node.cluster
-        limits = self.settings.limits
-        catalog = Catalog(files, data, workers, cluster, self._functions, snapshots, cluster, node, limits=limits)
-        links.handle("http", forwarded_request_handler(self, self, lambda: cluster.visible_index))
+        links.handle(ForwardedRequest, forwarded_request_handler(self, self, lambda: node.visible_index))
         try:
-            await node.start(catalog, me if joins else None)
-            node.run(node.membership.register(me))
-            yield _Parts(catalog, Signer.of(config.key), node)
+            await node.start(me, joins)
+            yield node, Signer.of(config.key)
         finally:
-            await node.transfer_leadership()
-            await node.flush_journal()
-            await node.replicated_catalog.close()
-            await node.divergence.close()
-            await node.snapshot_copies.close()
-            await catalog.close()
             await node.close()
+
+    def _report_fatal_error(self, why: str) -> None:
+        logger.critical("this node must stop: %s", why)
+        for listener in self.on_fatal_error:
+            listener(why)
 
     def _contracts(self) -> list[Contract]:
         """The contracts in the configured folder. Raises NoContracts, ContractInvalid."""
@@ -381,11 +374,3 @@ class Sharelite(Starlette):
         for contract in contracts:
             record = await catalog.contracts.put(contract.name, contract.document, "contracts")
             logger.info("contract", extra={"contract": record.name, "version": record.version})
-
-
-class _Parts(NamedTuple):
-    """The parts that differ between a standalone server and a cluster node."""
-
-    catalog: Catalog
-    signer: Signer
-    node: ClusterNode | None = None

@@ -68,10 +68,13 @@ def is_due(state: PendingBackup, policy: BackupPolicy, now: float) -> bool:
 
 
 class BackupScheduler:
-    """Runs while the server does. `data` is the data directory."""
+    """Runs while the server does. `data` is the data directory. `is_shared`: see UploadTask."""
 
-    def __init__(self, catalog: Catalog, worker: BackupWorker, data: Path, policy: BackupPolicy) -> None:
+    def __init__(
+        self, catalog: Catalog, worker: BackupWorker, data: Path, policy: BackupPolicy, is_shared: bool
+    ) -> None:
         self._catalog = catalog
+        self._is_shared = is_shared
         self._worker = worker
         self._data = data
         self._policy = policy
@@ -352,7 +355,7 @@ class BackupScheduler:
         """Upload a project. Raises ShareliteError."""
         if project == CATALOG_ID:
             folder = self._data / "catalog"
-            task = UploadTask(project, str(folder), "catalog", in_cluster=self._catalog.in_cluster)
+            task = UploadTask(project, str(folder), "catalog", is_shared=self._is_shared)
             return await self._worker.upload(task)
         record = self._catalog.projects.get(project)
         snapshots = self._catalog.snapshot_stores.of(project)
@@ -367,7 +370,7 @@ class BackupScheduler:
             task = UploadTask(
                 project, str(self._data / "projects" / project), record.name, record.contract, record.public,
                 record.created, record.by, None if snapshot is None else str(snapshots.path(snapshot)),
-                self._catalog.in_cluster,
+                self._is_shared,
             )  # fmt: skip
             return await self._worker.upload(task)
 

@@ -15,7 +15,7 @@ from msgspec import Struct
 from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ProjectRecord
 from ..catalog.project_folders import RESTORE_FOLDER
-from ..errors import AlreadyExists, Conflict, Rejected
+from ..errors import AlreadyExists, Conflict
 from ..names import valid_project_name
 from ..project.worker_pool import uncancelled
 from .project_restorer import RestoreResult
@@ -89,8 +89,7 @@ class RestoreService:
         Raises Rejected in a cluster, where other nodes have the old log, and Conflict if the project is already being
         restored.
         """
-        if self._catalog.in_cluster:
-            raise Rejected("invalid", "in a cluster, restore the project under a new name, then rename both")
+        self._catalog.check_replaceable()
         if record.id in self._in_progress:
             raise Conflict(f"project {record.name!r} is already being restored; wait until it is finished")
         self._in_progress.add(record.id)

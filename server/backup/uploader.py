@@ -66,7 +66,7 @@ MAX_REMEMBERED = 200_000
 
 class UploadTask(Struct, frozen=True):
     """A project to upload. `folder` holds its files. `snapshot` is the path of its newest manifest, which is protected
-    until the upload ends. With `in_cluster`, the backup may be ahead of this node."""
+    until the upload ends. With `is_shared`, other nodes write to the backup too, so it may be ahead of this node."""
 
     id: str
     folder: str
@@ -76,7 +76,7 @@ class UploadTask(Struct, frozen=True):
     created: int = 0
     by: str = ""
     snapshot: str | None = None
-    in_cluster: bool = False
+    is_shared: bool = False
 
 
 class UploadReport(Struct, frozen=True):
@@ -130,7 +130,7 @@ class Uploader:
             ((epoch,),) = reader.execute(EPOCH).fetchall()
             end = last_complete_position(reader)
             found = self._find_index(task, str(epoch), _digest_at(reader, 1))
-            if found.seq > end.seq and task.in_cluster:
+            if found.seq > end.seq and task.is_shared:
                 return _report(found)
             if found.seq > end.seq:
                 raise BackupConflict(address, task, f"is at entry {found.seq} in the backup, but at {end.seq} here")

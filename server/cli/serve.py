@@ -275,7 +275,7 @@ async def _serve(app: Sharelite, listener: socket.socket, ready: Callable[[], No
         if not server.started and task is not None:
             task.cancel()
 
-    app.ended = stop_server
+    app.on_fatal_error.append(stop_server)
     try:
         async with app.running():
             start_listening(listener)

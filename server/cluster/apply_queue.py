@@ -32,13 +32,12 @@ MAX_DIGESTS = 512
 
 
 class ApplyQueue:
-    """The queue of one project. `wake` is called on the port's thread when an entry arrives and no caller waits for
-    it."""
+    """The queue of one project."""
 
     def __init__(self, project: str, cluster: ClusterReplicator) -> None:
         self.project = project
         self._cluster = cluster
-        self.wake: Callable[[], None] | None = None
+        self._wake: Callable[[], None] | None = None
         #: Row digest to state in the next proposal.
         self.rows = b""
         #: Index of the first record applied since the last sync; None if everything is synced.
@@ -71,10 +70,22 @@ class ApplyQueue:
             self._waiter = None
         notify()
 
+    def subscribe(self, wake: Callable[[], None]) -> None:
+        """Call `wake` on the port's thread when an entry arrives and no caller waits for it. Without a subscriber, the
+        host opens the project instead."""
+        self._wake = wake
+
+    def unsubscribe(self) -> None:
+        self._wake = None
+
+    @property
+    def has_subscriber(self) -> bool:
+        return self._wake is not None
+
     def wake_project(self) -> None:
         """Have the queued entries applied: by the open project, or by opening it."""
-        if self.wake is not None:
-            self.wake()
+        if (wake := self._wake) is not None:
+            wake()
         else:
             self._cluster.host.open_project(self.project)
 

@@ -76,6 +76,9 @@ class ReplicatorHost(Protocol):
     def fetch_base(self, project: str, base: str) -> None:
         """Fetch the file that a project's log continues from. Blocks."""
 
+    def replicate_base(self, project: str, base: str) -> None:
+        """Have a majority of the nodes fetch and sync that file. Blocks. Raises Unavailable."""
+
     def on_divergence(self, project: str, seq: int) -> None:
         """After the entry `seq`, a project differs from the proposer's."""
 

@@ -16,7 +16,8 @@ from ..errors import BadRequest, MutationOutcomeUnknown, NotLeading, NotProcesse
 from ..model import Mutation, Outcome
 from . import mutation_codec
 from .cluster_replicator import ClusterReplicator
-from .node_links import NodeLinks, RemoteError, Unreachable
+from .node_links import INTERNAL, NodeLinks, RemoteError, Unreachable
+from .node_messages import NodeMessage
 
 logger = logging.getLogger(__name__)
 
@@ -33,6 +34,14 @@ RETRY_SECONDS = 0.05
 GAP_SECONDS = 1.0
 #: Errors of a mutation that cannot be sent to another node.
 ENCODING_ERRORS = (BadRequest, TooLarge)
+
+
+class SubmitMutation(NodeMessage[bytes], frozen=True):
+    """Run a mutation on the leader. It and the answer, its outcome, are encoded by `mutation_codec`, which can take a
+    worker thread."""
+
+    project: str
+    mutation: bytes
 
 
 class LocalProject(Protocol):
@@ -80,7 +89,7 @@ class Forwarding:
         self._leader: str | None = None
         self._role_change = asyncio.Event()
         self._tasks: set[asyncio.Task[None]] = set()
-        links.handle("mutate", self._handle_mutate)
+        links.handle(SubmitMutation, self._handle_mutate)
 
     def role_changed(self) -> None:
         """Fail requests to a former leader, so that they are sent to the new one."""
@@ -179,20 +188,19 @@ class Forwarding:
             raise NotLeading
         try:
             packed = await offload_if_large(mutation_codec.encode, mutation, mutation.size)
-            answer = await self._links.request(leader, "mutate", [project.id, packed], seconds, ANSWER_SECONDS)
+            answer = await self._links.request(leader, SubmitMutation(project.id, packed), seconds, ANSWER_SECONDS)
         except RemoteError as error:
             raise _local_error(error) from None
         outcome: Outcome = mutation_codec.decode(answer)
         return outcome
 
-    async def _handle_mutate(self, node: str, content: Any) -> bytes:
+    async def _handle_mutate(self, node: str, request: SubmitMutation) -> bytes:
         """Run a mutation that another node forwarded to this leader."""
-        id, packed = content
         if not self._cluster.leading:
             raise WrongNode
-        mutation: Mutation = await offload_if_large(mutation_codec.decode, packed, len(packed))
+        mutation: Mutation = await offload_if_large(mutation_codec.decode, request.mutation, len(request.mutation))
         try:
-            async with self._hold(id) as project:
+            async with self._hold(request.project) as project:
                 return mutation_codec.encode(await asyncio.shield(project.submit(mutation)))
         except NotLeading:
             raise WrongNode from None
@@ -209,7 +217,7 @@ def _local_error(error: RemoteError) -> NotProcessed:
         return NotLeading()
     # The other errors may have happened after the commit: the answer is too large with its results, which a repeated
     # request does not get.
-    if error.code in (MutationOutcomeUnknown.code, "internal", TooLarge.code):
+    if error.code in (MutationOutcomeUnknown.code, INTERNAL, TooLarge.code):
         return MutationOutcomeUnknown()
     if error.code == OutOfOrder.code:
         return RemoteOutOfOrder(str(error))

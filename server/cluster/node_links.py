@@ -1,6 +1,6 @@
 """Requests and notifications between cluster nodes, over one websocket in each direction (SPEC K57).
 
-The websocket carries TLS (peer_tls.py), in which a frame is msgpack: `[kind, number, name, content]`. Requests from one
+The websocket carries TLS (peer_tls.py), in which a frame is msgpack (node_messages.py). Requests from one
 node reach another in order. Event loop's thread.
 """
 
@@ -11,9 +11,11 @@ import logging
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
-from typing import Any, ClassVar
+from functools import cached_property
+from typing import Any, ClassVar, TypeVar, cast
 
-import msgpack
+import msgspec
+from msgspec import Raw
 from websockets.asyncio.client import ClientConnection, connect
 from websockets.asyncio.server import Server, ServerConnection, serve
 from websockets.exceptions import ConnectionClosedOK, WebSocketException
@@ -22,6 +24,17 @@ from websockets.frames import CloseCode
 from ..errors import NotProcessed, ShareliteError, TooLarge
 from ..tcp_keepalive import enable_keepalive
 from .cluster_config import CannotListen
+from .node_messages import (
+    AnswerFrame,
+    AnswerT,
+    ErrorFrame,
+    NodeMessage,
+    RequestFrame,
+    decode_answer,
+    decode_reply,
+    decode_request,
+    request_frame,
+)
 from .peer_tls import MAX_HANDSHAKE_BYTES, ConnectionRejected, PeerCredentials, PeerSession
 from .raft_port import Member
 
@@ -41,7 +54,6 @@ CLOSE_SECONDS = 0.5
 #: First and longest pause between connection attempts, in seconds.
 MIN_RETRY_SECONDS = 0.05
 MAX_RETRY_SECONDS = 1.0
-REQUEST, ANSWER, ERROR, NOTIFICATION = range(4)
 #: Minimum seconds between log lines about unauthenticated connections, so that they cannot fill the disk.
 REPORT_SECONDS = 10.0
 #: Maximum unauthenticated connections; above it the oldest is closed.
@@ -51,8 +63,12 @@ NOT_AUTHENTICATED = (
     "configurations and the cluster.key files of both nodes"
 )
 
-#: Handles a request: (requesting node, content). Its exceptions reach the requesting node as RemoteError.
-Handler = Callable[[str, Any], Awaitable[Any]]
+#: The code of an unexpected error. The request may have had an effect.
+INTERNAL = "internal"
+
+MessageT = TypeVar("MessageT", bound=NodeMessage[Any])
+#: Handles a message: (sending node, message). Its exceptions reach the requesting node as RemoteError.
+Handler = Callable[[str, MessageT], Awaitable[object]]
 
 
 class Unreachable(NotProcessed):
@@ -109,11 +125,11 @@ class LinkConnection:
         #: Requests waiting for the connection, in order.
         self._connect_waiters: list[asyncio.Future[None]] = []
         self._last_request_id = 0
-        self._pending: dict[int, asyncio.Future[Any]] = {}
+        self._pending: dict[int, asyncio.Future[Raw]] = {}
         self._outgoing: asyncio.Queue[bytes] = asyncio.Queue()
         self._task = asyncio.create_task(self._stay_connected())
 
-    async def request(self, name: str, content: Any, seconds: float, answer_seconds: float | None = None) -> Any:
+    async def request(self, message: NodeMessage[AnswerT], seconds: float, answer_seconds: float | None) -> AnswerT:
         """Send a request and return its answer. Once it is sent, `answer_seconds` replaces the timeout `seconds`.
         Raises Unreachable, RemoteError, and TooLarge if the request cannot be sent."""
         was_sent = False
@@ -128,20 +144,23 @@ class LinkConnection:
                     finally:
                         self._connect_waiters.remove(connected)
                 self._last_request_id += 1
-                frame = _encode_frame(REQUEST, self._last_request_id, name, content)
+                frame = _encode_frame(request_frame(self._last_request_id, message))
                 answer = self._pending[self._last_request_id] = loop.create_future()
                 was_sent = True
                 if answer_seconds is not None:
                     timeout.reschedule(loop.time() + answer_seconds)
                 self._outgoing.put_nowait(frame)
-                return await answer
+                return decode_answer(message, await answer)
         except TimeoutError:
             raise Unreachable(self.node, was_sent) from None
+        except msgspec.DecodeError as problem:
+            why = f"node {self.node} sent an invalid answer to {type(message).__name__}: {problem}"
+            raise RemoteError(INTERNAL, why) from None
 
-    def notify(self, name: str, content: Any) -> None:
+    def notify(self, message: NodeMessage[None]) -> None:
         """Send a notification if the node is connected."""
         if self.up:
-            self._outgoing.put_nowait(_encode_frame(NOTIFICATION, 0, name, content))
+            self._outgoing.put_nowait(_encode_frame(request_frame(None, message)))
 
     def abandon(self) -> None:
         """Fail all pending requests with Unreachable."""
@@ -193,13 +212,13 @@ class LinkConnection:
         sender = asyncio.create_task(_send_all(socket, session, self._outgoing))
         try:
             async for frame in socket:
-                kind, number, _, content = _decode_frame(session, frame)
-                future = self._pending.pop(number, None)
+                reply = decode_reply(_decrypt(session, frame))
+                future = self._pending.pop(reply.number, None)
                 if future is not None and not future.done():
-                    if kind == ANSWER:
-                        future.set_result(content)
+                    if isinstance(reply, AnswerFrame):
+                        future.set_result(reply.answer)
                     else:
-                        future.set_exception(RemoteError(*content))
+                        future.set_exception(RemoteError(reply.code, reply.message, reply.retry_after))
         finally:
             self.up = False
             self.since = time.monotonic()
@@ -213,8 +232,10 @@ class NodeLinks:
 
     def __init__(self, key: bytes, cluster: str, me: str) -> None:
         self.me = me
-        self._credentials = PeerCredentials(key, cluster, Member(me, 0, ""), "link", MAX_FRAME)
-        self._handlers: dict[str, Handler] = {}
+        self._key = key
+        self._cluster = cluster
+        #: The type and the handler of each message, by name.
+        self._handlers: dict[str, tuple[type[NodeMessage[Any]], Handler[Any]]] = {}
         self._links: dict[str, LinkConnection] = {}
         self._server: Server | None = None
         self._rejected_count = 0
@@ -223,9 +244,14 @@ class NodeLinks:
         self.on_disconnect: list[Callable[[str], None]] = []
         self.on_connect: list[Callable[[str], None]] = []
 
-    def handle(self, name: str, handler: Handler) -> None:
-        """Register the handler for requests and notifications of this name."""
-        self._handlers[name] = handler
+    @cached_property
+    def _credentials(self) -> PeerCredentials:
+        """Created for the first link, so that a standalone server does not pay for a certificate."""
+        return PeerCredentials(self._key, self._cluster, Member(self.me, 0, ""), "link", MAX_FRAME)
+
+    def handle(self, message_type: type[MessageT], handler: Handler[MessageT]) -> None:
+        """Register the handler for messages of this type. It returns the answer that the type declares."""
+        self._handlers[message_type.__name__] = (message_type, handler)
 
     async def listen(self, address: str) -> None:
         """Listen on `host:port`. Raises CannotListen."""
@@ -268,31 +294,32 @@ class NodeLinks:
         return min(lost, default=None)
 
     async def request(
-        self, node: str, name: str, content: Any, seconds: float = 10.0, answer_seconds: float | None = None
-    ) -> Any:
+        self, node: str, message: NodeMessage[AnswerT], seconds: float = 10.0, answer_seconds: float | None = None
+    ) -> AnswerT:
         """Send a request to a node; see `LinkConnection.request`. Raises Unreachable, RemoteError.
 
         This node handles its own requests directly, so errors of the handler propagate.
         """
         if node == self.me:
-            return await self._handlers[name](node, content)
+            _, handler = self._handlers[type(message).__name__]
+            return cast(AnswerT, await handler(node, message))
         link = self._links.get(node)
         if link is None:
             raise Unreachable(node, False)
-        return await link.request(name, content, seconds, answer_seconds)
+        return await link.request(message, seconds, answer_seconds)
 
     def abandon(self, node: str) -> None:
         """Fail all pending requests to a node."""
         if (link := self._links.get(node)) is not None:
             link.abandon()
 
-    def notify(self, node: str, name: str, content: Any) -> None:
+    def notify(self, node: str, message: NodeMessage[None]) -> None:
         if (link := self._links.get(node)) is not None:
-            link.notify(name, content)
+            link.notify(message)
 
-    def notify_all(self, name: str, content: Any) -> None:
+    def notify_all(self, message: NodeMessage[None]) -> None:
         for link in self._links.values():
-            link.notify(name, content)
+            link.notify(message)
 
     async def close(self) -> None:
         links = list(self._links.values())
@@ -333,29 +360,28 @@ class NodeLinks:
         running: set[asyncio.Task[None]] = set()
         try:
             async for frame in socket:
-                kind, number, name, content = _decode_frame(session, frame)
-                # Eager tasks run up to their first await, so requests take effect in order.
-                task = asyncio.create_task(self._handle_request(outgoing, node, kind, number, name, content))
+                request = decode_request(_decrypt(session, frame))
+                # Tasks start in the order of their creation, so requests take effect in order.
+                task = asyncio.create_task(self._handle_request(outgoing, node, request))
                 running.add(task)
                 task.add_done_callback(running.discard)
         finally:
             sender.cancel()
 
-    async def _handle_request(
-        self, outgoing: asyncio.Queue[bytes], node: str, kind: int, number: int, name: str, content: Any
-    ) -> None:
+    async def _handle_request(self, outgoing: asyncio.Queue[bytes], node: str, request: RequestFrame) -> None:
+        number = request.number or 0
         try:
-            if (handler := self._handlers.get(name)) is None:
+            if request.name not in self._handlers:
                 raise NotReady
-            frame = _encode_frame(ANSWER, number, "", await handler(node, content))
+            message_type, handler = self._handlers[request.name]
+            answer = await handler(node, msgspec.msgpack.decode(request.message, type=message_type))
+            frame = _encode_frame(AnswerFrame(number, Raw(msgspec.msgpack.encode(answer))))
         except ShareliteError as problem:
-            error = [problem.code, str(problem), getattr(problem, "retry_after", None)]
-            frame = _encode_frame(ERROR, number, "", error)
+            frame = _encode_frame(ErrorFrame(number, problem.code, str(problem), getattr(problem, "retry_after", None)))
         except Exception:  # one failed request must not close the link for the others
-            logger.exception("a request of node %s failed", node, extra={"request": name})
-            error = ["internal", "internal error on the other node; see its log", None]
-            frame = _encode_frame(ERROR, number, "", error)
-        if kind == REQUEST:
+            logger.exception("a request of node %s failed", node, extra={"request": request.name})
+            frame = _encode_frame(ErrorFrame(number, INTERNAL, "internal error on the other node; see its log"))
+        if request.number is not None:
             outgoing.put_nowait(frame)
 
 
@@ -412,16 +438,16 @@ async def _send_all(
             await socket.send(session.seal(await outgoing.get()))
 
 
-def _encode_frame(kind: int, number: int, name: str, content: Any) -> bytes:
+def _encode_frame(content: RequestFrame | AnswerFrame | ErrorFrame) -> bytes:
     """Raises TooLarge, because the other node would close the link, on which other requests wait."""
-    frame: bytes = msgpack.packb([kind, number, name, content])
+    frame = msgspec.msgpack.encode(content)
     if len(frame) > MAX_FRAME:
         raise TooLarge("the message to another node", len(frame), MAX_FRAME)
     return frame
 
 
-def _decode_frame(session: PeerSession, frame: str | bytes) -> Any:
-    """Decrypt and decode a frame. Raises ConnectionRejected."""
+def _decrypt(session: PeerSession, frame: str | bytes) -> bytes:
+    """Decrypt a frame. Raises ConnectionRejected."""
     if isinstance(frame, str) or len(messages := session.receive(frame)) != 1:
         raise ConnectionRejected("a websocket message must hold exactly one frame")
-    return msgpack.unpackb(messages[0])
+    return messages[0]

@@ -1,67 +1,79 @@
-"""Interfaces that a project needs from the cluster, and from the long-lived users of the project."""
+"""Interfaces that a project needs from its server, and from the long-lived users of the project."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, NoReturn, Protocol
 
 from ..errors import NotProcessed
 from ..model import Mutation, Outcome
-from ..pipeline.interfaces import Inbox
 
 if TYPE_CHECKING:
     from .project import Project
 
 
-class LeaderAccess(Protocol):
-    """The cluster as a project sees it. Forwards mutations when another node leads the project."""
+class Replication(Protocol):
+    """How the projects and the catalog of a server reach their leader, and how their files are repaired.
+
+    `NoReplication` implements it for a standalone server, `replication/cluster_node.py` for a cluster. Event loop's
+    thread.
+    """
+
+    # Routing
 
     @property
-    def leading(self) -> bool: ...
+    def leading(self) -> bool:
+        """Whether this node orders mutations and manages projects."""
+
+    @property
+    def failover_seconds(self) -> float:
+        """How long to wait for another leader to complete what this node could not."""
 
     def submit(self, project: Project, mutation: Mutation) -> asyncio.Future[Outcome]:
-        """Forward a mutation to the leader. The future resolves once the local feed has reached the outcome's
-        version."""
+        """Send a mutation to the leader. The future resolves once the local feed has reached the outcome's version."""
 
     def resubmit(
         self, project: Project, mutation: Mutation, future: asyncio.Future[Outcome], problem: NotProcessed
     ) -> None:
-        """Resolve the future of a mutation that was pending when this node lost leadership."""
+        """Resolve the future of a mutation that this node could not commit, or whose outcome it does not know."""
+
+    def subscribe(self, project: str, wake: Callable[[], None]) -> None:
+        """Call `wake`, on another thread, whenever an entry of another node arrives for an open project."""
+
+    def unsubscribe(self, project: str) -> None:
+        """End `subscribe`, because the project was closed."""
 
     async def wait_until_current(self, project: str) -> None:
         """Wait until this node has everything that the leader has acknowledged for a project. Raises NotLeading."""
 
     async def wait_for_catalog(self, strict: bool) -> int:
-        """Wait until this node's catalog has everything that the leader has acknowledged. Raises NotLeading."""
-
-    def replicate_base(self, project: str, base: str) -> None:
-        """Have a majority of the nodes fetch and sync the file on which a new project's log is based. Call it on a
-        worker thread. Raises Unavailable."""
+        """Wait until this node's catalog has everything that the leader has acknowledged. Returns an index for
+        `Node.wait_for_index`. Raises NotLeading."""
 
     async def request_upgrade(self, project: str) -> None:
-        """Ask the leader to upgrade a project to the newest version of its contract, if possible, and wait for it."""
+        """Ask another node that leads to upgrade a project to the newest version of its contract, and wait for it."""
 
-    def report_divergence(self, project: str, why: str) -> None:
-        """Report that a project still differs from the cluster after its data was rebuilt from the log."""
+    # Repair
+
+    def can_repair(self, problem: Exception) -> bool:
+        """Whether stopping a project helps against damage that a reader has found."""
+
+    def repair(self, project: Project, why: str) -> None:
+        """Have the files of a project repaired, which has stopped because their content is wrong."""
+
+    def raise_unreadable(self, project: str, problem: Exception) -> NoReturn:
+        """Handle a project that does not open because the content of its files is wrong. Raises Damaged or
+        Quarantined."""
 
     def report_missing_files(self, project: str) -> None:
-        """Report that a project has no files on this node. They are fetched unless its entries are about to arrive."""
+        """Report that a project has no files on this node."""
 
     def report_disk_full(self) -> None:
-        """Report a full disk, so that another node takes over leadership."""
+        """Report a full disk, so that another node can take over."""
 
     def report_io_error(self, problem: BaseException) -> None:
-        """Report an I/O error on this node's files. The node shuts down."""
-
-
-class WakeableInbox(Inbox, Protocol):
-    """Entries delivered by the cluster. Calls `wake` on another thread when one arrives. While `wake` is None, the
-    cluster node opens the project to apply them."""
-
-    wake: Callable[[], None] | None
-
-    def wake_project(self) -> None: ...
+        """Report an I/O error that has stopped a project."""
 
 
 class ResourceHolder(Protocol):

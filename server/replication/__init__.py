@@ -1,1 +1,1 @@
-"""Replication on a cluster node: catch-up, comparison and repair of replicas, and requests from other nodes."""
+"""A standalone server and a cluster node behind one interface; catch-up, repair and membership of a cluster node."""

@@ -12,10 +12,12 @@ import logging
 import re
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import Any
 from weakref import WeakValueDictionary
 
+from msgspec import Struct
+
 from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
+from ..cluster.node_messages import NodeMessage
 from ..errors import NotFound, Unavailable
 from ..platforms import system
 from ..storage.files import Files
@@ -32,6 +34,35 @@ FETCH_SECONDS = 60.0
 RETRY_SECONDS = 0.2
 ID = re.compile(r"[0-9a-f]{32}\Z")
 HASH = re.compile(r"[0-9a-f]{64}\Z")
+
+
+class CopyBase(NodeMessage[None], frozen=True):
+    """Fetch and sync a base, which has this hash."""
+
+    project: str
+    base: str
+
+
+class FetchBaseManifest(NodeMessage[bytes | None], frozen=True):
+    """The encoded manifest of a base; None if it is a plain file."""
+
+    project: str
+    base: str
+
+
+class BasePiece(Struct, frozen=True):
+    """`size`: of the whole file."""
+
+    size: int
+    content: bytes
+
+
+class FetchBasePiece(NodeMessage[BasePiece], frozen=True):
+    """A piece of a base that is a plain file."""
+
+    project: str
+    base: str
+    offset: int
 
 
 class BaseFiles:
@@ -57,9 +88,9 @@ class BaseFiles:
         self._background: set[asyncio.Task[bool]] = set()
         #: A lock exists while it is used.
         self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
-        links.handle("base", self._handle_base)
-        links.handle("base snapshot", self._handle_snapshot)
-        links.handle("have base", self._handle_have)
+        links.handle(FetchBasePiece, self._handle_base)
+        links.handle(FetchBaseManifest, self._handle_snapshot)
+        links.handle(CopyBase, self._handle_copy)
 
     def fetch(self, project: str, base: str) -> None:
         """Fetch and sync a base file. Worker thread. Raises Unavailable if no reachable node has it."""
@@ -85,7 +116,7 @@ class BaseFiles:
 
     async def _replicate_to(self, node: str, project: str, base: str) -> bool:
         try:
-            await self._links.request(node, "have base", [project, base], REPLICATE_SECONDS)
+            await self._links.request(node, CopyBase(project, base), REPLICATE_SECONDS)
         except (Unreachable, RemoteError) as problem:
             logger.warning("node %s did not copy an imported file: %s", node, problem)
             return False
@@ -112,7 +143,7 @@ class BaseFiles:
     async def _fetch_snapshot(self, node: str, project: str, base: str, path: Path) -> bool:
         """If the node has the base as a snapshot, fetch that, since most of its chunks are already here. The manifest
         is written last, so its presence means the snapshot is complete. Returns False if the node has a plain file."""
-        encoded = await self._links.request(node, "base snapshot", [project, base], REQUEST_SECONDS)
+        encoded = await self._links.request(node, FetchBaseManifest(project, base), REQUEST_SECONDS)
         if encoded is None:
             return False
         manifest = decode(encoded, "another node's manifest")
@@ -127,9 +158,9 @@ class BaseFiles:
         temporary = path.with_name(path.name + ".part")
         while True:
             offset = temporary.stat().st_size if temporary.exists() else 0
-            size, piece = await self._links.request(node, "base", [project, base, offset], REQUEST_SECONDS)
-            await asyncio.to_thread(_append, temporary, piece)
-            if offset + len(piece) >= size:
+            piece = await self._links.request(node, FetchBasePiece(project, base, offset), REQUEST_SECONDS)
+            await asyncio.to_thread(_append, temporary, piece.content)
+            if offset + len(piece.content) >= piece.size:
                 break
         if base not in await asyncio.to_thread(_hashes, temporary):
             temporary.unlink()
@@ -137,21 +168,18 @@ class BaseFiles:
         await asyncio.to_thread(self._files.sync_file, temporary)
         await asyncio.to_thread(self._files.move, temporary, path)
 
-    async def _handle_base(self, node: str, content: Any) -> Any:
-        project, base, offset = content
-        path = self._path(project, base)
+    async def _handle_base(self, node: str, request: FetchBasePiece) -> BasePiece:
+        path = self._path(request.project, request.base)
         if not path.exists():
-            raise NotFound("imported file", base)
-        return await asyncio.to_thread(_read, path, int(offset))
+            raise NotFound("imported file", request.base)
+        return await asyncio.to_thread(_read, path, request.offset)
 
-    async def _handle_snapshot(self, node: str, content: Any) -> bytes | None:
-        project, base = content
-        return await asyncio.to_thread(self._files.read, self._path(project, base).with_suffix(BASE_SNAPSHOT))
+    async def _handle_snapshot(self, node: str, request: FetchBaseManifest) -> bytes | None:
+        path = self._path(request.project, request.base)
+        return await asyncio.to_thread(self._files.read, path.with_suffix(BASE_SNAPSHOT))
 
-    async def _handle_have(self, node: str, content: Any) -> bool:
-        project, base = content
-        await self._fetch(project, base, REPLICATE_SECONDS)
-        return True
+    async def _handle_copy(self, node: str, request: CopyBase) -> None:
+        await self._fetch(request.project, request.base, REPLICATE_SECONDS)
 
     def _path(self, project: str, base: str) -> Path:
         if not ID.match(project) or not HASH.match(base):
@@ -164,10 +192,10 @@ def _append(path: Path, piece: bytes) -> None:
         file.write(piece)
 
 
-def _read(path: Path, offset: int) -> tuple[int, bytes]:
+def _read(path: Path, offset: int) -> BasePiece:
     with system.using(path.parent), path.open("rb") as file:
         file.seek(offset)
-        return path.stat().st_size, file.read(PIECE_BYTES)
+        return BasePiece(path.stat().st_size, file.read(PIECE_BYTES))
 
 
 def _hashes(path: Path) -> tuple[str, str]:

@@ -12,9 +12,9 @@ import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import Any
 
 import msgpack
+import msgspec
 
 from ..catalog.catalog import Catalog
 from ..catalog.project_folders import CATALOG_ID, FilesNotHere
@@ -27,7 +27,9 @@ from ..project.project import Project
 from ..storage.files import Files
 from ..sync.digests import START, chain
 from ..sync.project_log import LogPosition, read_records
-from .file_copies import CopyRequest, FileCopies
+from .file_copies import FetchCopy, FetchLog, FileCopies, LogPage, StoredRecord
+from .local_replicas import LocalReplicas
+from .replica_folders import ReplicaFault
 from .replicated_catalog import ReplicatedCatalog
 
 logger = logging.getLogger(__name__)
@@ -40,7 +42,6 @@ TRIM_CHECK_SECONDS = 5.0
 PAGE_BYTES = 4 << 20
 REQUEST_SECONDS = 60.0
 POLL_SECONDS = 0.2
-COPYING = "it is being copied from other nodes"
 EMPTY_POSITION = LogPosition(0, 0, START)
 
 
@@ -53,6 +54,7 @@ class CatchUp:
         cluster: ClusterReplicator,
         links: NodeLinks,
         catalog: Catalog,
+        replicas: LocalReplicas,
         replicated_catalog: ReplicatedCatalog,
         files: Files,
         data: Path,
@@ -72,14 +74,14 @@ class CatchUp:
             self._hold_at_index,
             self._request_log,
             cluster.host.fetch_base,
-            catalog.replicas.close_and_rename,
+            replicas.close_and_rename,
         )
         #: Local replicas that reject new entries, with the reason. Divergence repairs them and updates this.
-        self.failing: dict[str, str] = {}
+        self.failing: dict[str, ReplicaFault] = {}
         #: Whether `install` runs. Until it ends, this node lacks projects that will arrive.
         self.installing = False
         self._on_divergence = on_divergence
-        links.handle("log", self._handle_log)
+        links.handle(FetchLog, self._handle_log)
         stored = files.read(self._path)
         if stored is not None:
             cluster.synced_index = cluster.delivered = int(stored)
@@ -203,30 +205,36 @@ class CatchUp:
             await asyncio.sleep(POLL_SECONDS / 10)  # the position is known only once the queue is empty
         seq, version, digest = await self._position(id)
         if id != CATALOG_ID and apply_queue.first() is None:
-            await self._copies.fetch(id, CopyRequest(index, rows, version), self._source_nodes(sources), sources)
+            await self._copies.fetch(FetchCopy(id, index, rows, version), self._source_nodes(sources), sources)
             seq, version, digest = await self._position(id)
         while True:
-            answer = await self._request_log([id, seq, index], sources)
-            if answer is None:
+            page = await self._request_log(FetchLog(id, seq, index), sources)
+            if page is None:
                 return  # the project was deleted
-            epoch, base, page = answer
-            if base != digest:
+            if page.digest != digest:
                 raise LogDiverged(id, seq)
-            for number, kind, version, body, chained in page:
-                item = ProposedEntry(id, epoch, b"", seq, digest[:DIGEST_BYTES], b"", number, kind, version, body)
-                if chain(digest, body) != chained:
-                    raise ShareliteError(f"project {id}: another node sent a damaged entry {number}")
+            for record in page.records:
+                if chain(digest, record.body) != record.digest:
+                    raise ShareliteError(f"project {id}: another node sent a damaged entry {record.seq}")
+                item = ProposedEntry(
+                    id, page.epoch, b"", seq, digest[:DIGEST_BYTES], b"",
+                    record.seq, record.kind, record.version, record.body,
+                )  # fmt: skip
                 self._cluster.put(apply_queue, index, item, fetched=True)
-                seq = number
-                digest = chained
-            if sum([len(body) for _, _, _, body, _ in page]) < PAGE_BYTES or self._is_stuck(id):
+                seq = record.seq
+                digest = record.digest
+            if sum([len(record.body) for record in page.records]) < PAGE_BYTES or self._is_stuck(id):
                 return  # last page; while others write, an empty page may never come
             while apply_queue.first() is not None and apply_queue.bytes > PAGE_BYTES and not self._is_stuck(id):
                 await asyncio.sleep(POLL_SECONDS / 10)
 
     def _is_stuck(self, id: str) -> bool:
         """Whether a replica waits for its repair to begin, so that its apply queue does not advance."""
-        return self.failing.get(id, COPYING) != COPYING
+        return id in self.failing and not self.is_being_copied(id)
+
+    def is_being_copied(self, id: str) -> bool:
+        """Whether the repair of a replica has begun, so that its files are incomplete."""
+        return id in self.failing and self.failing[id].is_being_copied
 
     async def _position(self, id: str) -> LogPosition:
         try:
@@ -235,12 +243,12 @@ class CatchUp:
         except (FilesNotHere, NotFound):  # NotFound: the project is being deleted, which `_request_log` detects
             return EMPTY_POSITION
 
-    async def _request_log(self, request: list[Any], sources: frozenset[str] | None) -> Any:
+    async def _request_log(self, request: FetchLog, sources: frozenset[str] | None) -> LogPage | None:
         """Ask the other nodes until one answers. None: the project does not exist there."""
         while True:
             for node in self._source_nodes(sources):
                 try:
-                    return await self._links.request(node, "log", request, REQUEST_SECONDS)
+                    return await self._links.request(node, request, REQUEST_SECONDS)
                 except RemoteError as error:
                     if error.code == NotFound.code:
                         return None
@@ -256,18 +264,16 @@ class CatchUp:
         nodes = [node for node in self._links.nodes() if sources is None or node in sources]
         return sorted(nodes, key=lambda node: (node not in reachable, node == leader))
 
-    async def _handle_log(self, node: str, content: Any) -> Any:
-        """Return `[epoch, digest at the seq, records after it]` of a project that includes everything up to an
-        index."""
-        id, after, index = content
-        async with self._hold_at_index(id, index) as project:
-            base, page = await project.readers.log(lambda reader: read_records(reader, after, PAGE_BYTES))
-            return [project.epoch, START if after == 0 else base, page]
+    async def _handle_log(self, node: str, request: FetchLog) -> LogPage:
+        async with self._hold_at_index(request.project, request.raft_index) as project:
+            digest, rows = await project.readers.log(lambda reader: read_records(reader, request.after, PAGE_BYTES))
+            records = msgspec.convert(rows, list[StoredRecord])
+            return LogPage(project.epoch, START if request.after == 0 else digest, records)
 
     @asynccontextmanager
     async def _hold_at_index(self, id: str, index: int) -> AsyncIterator[Project]:
         """A local project that includes everything up to an index. Raises NodeBehind, NotFound."""
-        if self._cluster.delivered < index or self.failing.get(id) == COPYING:
+        if self._cluster.delivered < index or self.is_being_copied(id):
             raise NodeBehind
         await self._replicated_catalog.wait_for_index(CATALOG_ID, index)
         async with self.hold(id) as project:

@@ -11,24 +11,40 @@ import logging
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 from functools import partial
-from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
+
+import msgspec
 
 from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import NodeRecord
-from ..catalog.project_folders import CATALOG_ID
+from ..catalog.project_folders import CATALOG_ID, NodeResources
 from ..cluster.cluster_config import ClusterConfig
 from ..cluster.cluster_replicator import ClusterReplicator
 from ..cluster.forwarding import ForwardedError, Forwarding, WrongNode
 from ..cluster.node_links import NOT_AUTHENTICATED, NodeLinks, RemoteError, Unreachable
+from ..cluster.node_messages import AnswerT, NodeMessage
 from ..cluster.raft_port import RaftNotLeader, RaftPort, RaftRole
-from ..errors import MutationOutcomeUnknown, NotFound, NotLeading, NotProcessed, ShareliteError, Unavailable
-from ..storage.files import Files
+from ..errors import (
+    MutationOutcomeUnknown,
+    NotFound,
+    NotLeading,
+    NotProcessed,
+    Quarantined,
+    ShareliteError,
+    Unavailable,
+)
+from ..metrics import Metrics
+from ..model import Mutation, Outcome
+from ..project.project import Project
+from ..sync.apply_changes import describe_file_error
 from .base_files import BaseFiles
 from .catch_up import CatchUp
 from .divergence import RETRY_SECONDS, Divergence
-from .membership import REMOVED_MESSAGE, Membership
+from .local_replicas import LocalReplicas
+from .membership import REMOVED_MESSAGE, Membership, RemoveNode
+from .node import ClusterMember, ClusterStatus
 from .peer_snapshots import PeerSnapshots
+from .replica_folders import ReplicaFolders
 from .replicated_catalog import ReplicatedCatalog
 from .snapshot_copies import SnapshotCopies
 
@@ -43,35 +59,54 @@ POLL_SECONDS = 0.005
 DISK_FULL_SECONDS = 5.0
 TRANSFER_SECONDS = 5.0
 FLUSH_SECONDS = 20.0
+FAILOVER_SECONDS = 10.0
+
+
+class FetchReadIndex(NodeMessage[int], frozen=True):
+    """To the leader: an index that covers everything that it has acknowledged. `strict`: it asks a majority first."""
+
+    strict: bool
+
+
+class UpgradeProject(NodeMessage[int], frozen=True):
+    """To the leader: upgrade a project to the newest version of its contract. The answer is the index after that."""
+
+    project: str
+
+
+class FetchStatus(NodeMessage[ClusterStatus], frozen=True):
+    """The status of the cluster as the receiver sees it."""
+
+
+class TransferLeadership(NodeMessage[None], frozen=True):
+    """To the leader: hand over leadership to `target`, or to any node."""
+
+    target: str | None
 
 
 class ClusterNode:
-    """Created before the catalog and started with it. `ended(why)` stops the server.
+    """Implements Node (node.py), which documents its methods, and ReplicatorHost."""
 
-    Implements LeaderAccess (project/project_interfaces.py), through which projects use the cluster, and
-    ReplicatorHost.
-    """
+    shares_backup = True
+    failover_seconds = FAILOVER_SECONDS
 
     def __init__(
         self,
+        resources: NodeResources,
         config: ClusterConfig,
         port: RaftPort,
         links: NodeLinks,
-        files: Files,
-        data: Path,
         stop_server: Callable[[str], None],
         after_election: Callable[[Catalog], Awaitable[None]],
     ) -> None:
-        """`after_election` is additional work for a new leader."""
-        cluster = ClusterReplicator(port, self)
-        self._files = files
-        self._data = data
+        """`stop_server` gets the reason. `after_election` is additional work for a new leader.
+
+        Call `start` before the next await, because other nodes can send requests from now on.
+        """
+        files = resources.files
+        data = resources.data
         self.config = config
-        self.cluster = cluster
         self.links = links
-        self._forwarding = Forwarding(cluster, links, lambda id: self.catalog.hold(id))
-        self.submit = self._forwarding.submit
-        self.resubmit = self._forwarding.resubmit
         self._stop_server = stop_server
         self._after_election = after_election
         self._loop = asyncio.get_running_loop()
@@ -80,37 +115,37 @@ class ClusterNode:
         self._disk_full_until = 0.0
         #: The latest term in which this node finished its work as a new leader.
         self._ready_term = 0
-        self._bases = BaseFiles(
-            links, cluster.other_nodes, files, data, lambda snapshot: self.peer_snapshots.fetch_all(snapshot)
-        )
-        self.replicate_base = self._bases.replicate_base
-        links.handle("barrier", self._handle_barrier)
-        links.handle("upgrade", self._handle_upgrade)
-        links.handle("status", self._handle_status)
-        links.handle("transfer", self._handle_transfer)
 
-    async def start(self, catalog: Catalog, joining_as: NodeRecord | None = None) -> None:
-        """Start Raft and wait for the catalog. `joining_as`: this node's record, if it joins an existing cluster."""
-        self.catalog = catalog
-        await catalog.replicas.finish_reset()
-        withdrawn = await catalog.replicas.withdrawn()
-        self.replicated_catalog = ReplicatedCatalog(catalog, self.cluster, self.report_io_error)
+        self.cluster = cluster = ClusterReplicator(port, self)
+        folders = ReplicaFolders(resources, self, cluster)
+        folders.finish_reset()  # before CatchUp reads how far the files are synced
+        self.catalog = catalog = Catalog(resources, folders, self)
+        self._replicas = replicas = LocalReplicas(catalog, folders, resources.workers)
+        self._forwarding = Forwarding(cluster, links, catalog.hold)
+        self.peer_snapshots = PeerSnapshots(links, resources.snapshot_stores, lambda: catalog.nodes)
+        self._snapshot_copies = SnapshotCopies(catalog, self.peer_snapshots)
+        self._bases = BaseFiles(links, cluster.other_nodes, files, data, self.peer_snapshots.fetch_all)
+        self.replicated_catalog = ReplicatedCatalog(catalog, replicas, cluster, self.report_io_error)
         self.catchup = CatchUp(
-            self.cluster, self.links, catalog, self.replicated_catalog, self._files, self._data, self.report_divergence
+            cluster, links, catalog, replicas, self.replicated_catalog, files, data, self._report_divergence
         )
-        self.peer_snapshots = PeerSnapshots(self.links, catalog.snapshot_stores, lambda: catalog.nodes)
-        self.snapshot_copies = SnapshotCopies(catalog, self.peer_snapshots)
         self.divergence = Divergence(
-            self.cluster, self.links, catalog, self.catchup, self.transfer_leadership, self._stop_server
+            cluster, links, catalog, replicas, self.catchup, self.transfer_leadership, stop_server
         )
+        self.divergence.withdraw(folders.withdrawn())
         self.membership = Membership(
-            self.cluster, self.links, catalog, self.replicated_catalog, self._files, self._data,
+            cluster, links, catalog, self.replicated_catalog, files, data,
             partial(self.catchup.install, 0), self.catchup.trim, self.ask_leader,
         )  # fmt: skip
-        self.divergence.withdraw(withdrawn)
+        links.handle(FetchReadIndex, self._handle_barrier)
+        links.handle(UpgradeProject, self._handle_upgrade)
+        links.handle(FetchStatus, self._handle_status)
+        links.handle(TransferLeadership, self._handle_transfer)
+
+    async def start(self, me: NodeRecord, joins: bool) -> None:
+        """Start Raft and wait for the catalog. `joins`: this node joins an existing cluster."""
         self.cluster.start()
-        new = joining_as is not None and not self.membership.has_joined(joining_as)
-        joining = self.run(self.membership.join(joining_as)) if joining_as is not None and new else None
+        joining = self.run(self.membership.join(me)) if joins and not self.membership.has_joined(me) else None
         await self.replicated_catalog.start()
         self.run(self._compare_withdrawn())
         if joining is not None:
@@ -120,13 +155,24 @@ class ClusterNode:
         self.run(self.catchup.run())
         if self.cluster.leading:
             self.run(self._take_over())
+        self.run(self.membership.register(me))
 
     @property
     def leading(self) -> bool:
         return self.cluster.leading
 
+    @property
+    def visible_index(self) -> int:
+        return self.cluster.visible_index
+
     async def close(self) -> None:
-        """Stop, after the catalog was closed."""
+        """Hand over leadership, close the catalog, and stop."""
+        await self.transfer_leadership()
+        await self._flush_journal()
+        await self.replicated_catalog.close()
+        await self.divergence.close()
+        await self._snapshot_copies.close()
+        await self.catalog.close()
         for task in self._tasks:
             task.cancel()
         await self._forwarding.close()
@@ -143,7 +189,7 @@ class ClusterNode:
             except (NotProcessed, TimeoutError) as problem:
                 logger.warning("leadership was not handed over: %s", problem)
 
-    async def flush_journal(self) -> None:
+    async def _flush_journal(self) -> None:
         """Before the only member of a cluster stops, write everything from its journal to the files, so that it can
         leave the cluster."""
         if not self.cluster.leading:
@@ -161,7 +207,35 @@ class ClusterNode:
         configured = {name: address.peer for name, address in self.config.nodes.items()}
         self.links.connect(configured | {id: node.peer for id, node in self.catalog.nodes.items()})
 
-    def report_divergence(self, project: str, why: str) -> None:
+    def submit(self, project: Project, mutation: Mutation) -> asyncio.Future[Outcome]:
+        return self._forwarding.submit(project, mutation)
+
+    def resubmit(
+        self, project: Project, mutation: Mutation, future: asyncio.Future[Outcome], problem: NotProcessed
+    ) -> None:
+        self._forwarding.resubmit(project, mutation, future, problem)
+
+    def subscribe(self, project: str, wake: Callable[[], None]) -> None:
+        self.cluster.apply_queue(project).subscribe(wake)
+
+    def unsubscribe(self, project: str) -> None:
+        apply_queue = self.cluster.apply_queue(project)
+        apply_queue.unsubscribe()
+        if apply_queue.peek() is not None:  # it arrived while the project was closing
+            apply_queue.wake_project()
+
+    def can_repair(self, problem: Exception) -> bool:
+        return True
+
+    def repair(self, project: Project, why: str) -> None:
+        self._report_divergence(project.id, why)
+
+    def raise_unreadable(self, project: str, problem: Exception) -> NoReturn:
+        why = describe_file_error(problem)
+        self._report_divergence(project, why)
+        raise Quarantined(project, why) from problem
+
+    def _report_divergence(self, project: str, why: str) -> None:
         """A local replica cannot apply the cluster's entries. A comparison with the other nodes decides which is
         wrong."""
         logger.critical("project %s cannot apply the entries of the cluster: %s", project, why)
@@ -175,7 +249,7 @@ class ClusterNode:
     async def _fetch_missing(self, project: str) -> None:
         with suppress(NotLeading):  # the next request for the project tries again
             await self.wait_for_catalog(False)
-            if self.cluster.apply_queue(project).first() is None and not await self.catalog.replicas.has_files(project):
+            if self.cluster.apply_queue(project).first() is None and not await self._replicas.has_files(project):
                 logger.critical("project %s has no files on this node", project)
                 self.divergence.compare(project, None)
 
@@ -203,16 +277,14 @@ class ClusterNode:
         self._stop_server(f"{type(problem).__name__}: {problem}")
 
     async def ask_leader(
-        self, name: str, content: Any, seconds: float = LEADER_SECONDS, work_seconds: float = 0
-    ) -> Any:
-        """Send a request to the leader, which may be this node. `work_seconds`: additional time for its answer. Raises
-        NotLeading if there is none, MutationOutcomeUnknown if the request may have had an effect, and RemoteError."""
+        self, request: NodeMessage[AnswerT], seconds: float = LEADER_SECONDS, *, work_seconds: float = 0
+    ) -> AnswerT:
         deadline = self._loop.time() + seconds
         while self._loop.time() < deadline:
             leader = self.cluster.role.leader_node
             try:
                 if leader is not None and (self.cluster.leading or leader != self.links.me):
-                    return await self.links.request(leader, name, content, deadline + work_seconds - self._loop.time())
+                    return await self.links.request(leader, request, deadline + work_seconds - self._loop.time())
             except Unreachable as problem:
                 if problem.was_sent:
                     raise MutationOutcomeUnknown from None
@@ -227,23 +299,19 @@ class ClusterNode:
     async def barrier(self, strict: bool) -> int:
         """An index that covers everything acknowledged before this call. Raises NotLeading."""
         try:
-            return int(await self.ask_leader("barrier", strict))
+            return await self.ask_leader(FetchReadIndex(strict))
         except (MutationOutcomeUnknown, RemoteError):
             raise NotLeading from None
 
     async def wait_until_current(self, project: str) -> None:
-        """Wait until a project includes everything acknowledged before this call. Raises NotFound, NotLeading."""
         await self.wait_for_index(project, await self.barrier(strict=False))
 
     async def wait_for_catalog(self, strict: bool) -> int:
-        """`barrier`, and wait until the catalog has reached it. Raises NotLeading."""
         index = await self.barrier(strict)
         await self.wait_for_index(CATALOG_ID, index)
         return index
 
     async def wait_for_index(self, project: str, index: int) -> None:
-        """Wait until the catalog and a project include everything up to an index. Raises NotFound, or NotLeading on
-        timeout."""
         try:
             async with asyncio.timeout(CATCH_UP_SECONDS):
                 while self.cluster.delivered < index:
@@ -255,7 +323,6 @@ class ClusterNode:
             raise NotLeading from None
 
     async def wait_until_visible(self, project: str, index: int) -> None:
-        """Wait until this node shows a change that was made through it. A project deleted meanwhile is not an error."""
         try:
             await self.wait_for_index(CATALOG_ID, index)
             if self.catalog.projects.get_any(project) is not None:
@@ -264,44 +331,45 @@ class ClusterNode:
             logger.info("answered before this node applied the change: %s", problem)
 
     def leader_url(self) -> str:
-        """The URL of the leader for clients. Raises NotLeading."""
         url = self._url(self.cluster.role.leader_node or "")
         if url is None:
             raise NotLeading
         return url.rstrip("/")
 
-    async def status(self) -> dict[str, Any]:
-        """Status of the cluster from the leader, or from this node if there is none."""
+    async def status(self) -> ClusterStatus:
         try:
-            found: dict[str, Any] = await self.ask_leader("status", None, STATUS_SECONDS)
+            found = await self.ask_leader(FetchStatus(), STATUS_SECONDS)
         except (NotLeading, MutationOutcomeUnknown, RemoteError):
-            found = await self._handle_status("", None)
-        leader = found["leader"] or self.cluster.role.leader_node
-        for node in found["nodes"]:
-            node["role"] = "leader" if node["node"] == leader else "follower"
-        return {**found, "leader": leader, "node": self.links.me, "problems": self.problems()}
+            found = await self._handle_status(self.links.me, FetchStatus())
+        return msgspec.structs.replace(found, node=self.links.me, problems=self.problems())
 
-    async def _handle_status(self, node: str, content: Any) -> dict[str, Any]:
+    async def _handle_status(self, node: str, request: FetchStatus) -> ClusterStatus:
         status = await asyncio.wrap_future(self.cluster.port.status())
         reached = status.matched | {status.node: status.delivered}
+        role = self.cluster.role
         nodes = [
-            {
-                "node": member.node,
-                "connected": member.node == status.node or member.node in status.connected,
-                "behind": status.committed - reached[member.node] if member.node in reached else None,
-                "url": self._url(member.node),
-            }
+            ClusterMember(
+                member.node,
+                role="leader" if member.node == role.leader_node else "follower",
+                connected=member.node == status.node or member.node in status.connected,
+                behind=status.committed - reached[member.node] if member.node in reached else None,
+                url=self._url(member.node),
+            )
             for member in status.members
         ]
-        role = self.cluster.role
-        return {"cluster": self.config.cluster, "leader": role.leader_node, "term": role.term, "nodes": nodes}
+        return ClusterStatus(self.config.cluster, self.links.me, role.leader_node, role.term, nodes, self.problems())
+
+    def update_metrics(self, metrics: Metrics) -> None:
+        cluster = self.cluster
+        metrics.set_cluster(
+            cluster.leading, cluster.role.term, cluster.delivered, cluster.queued_bytes, self.divergence.withdrawn_count
+        )
 
     def _url(self, node: str) -> str | None:
         address = self.catalog.nodes.get(node) or self.config.nodes.get(node)
         return None if address is None else address.url
 
     def problems(self) -> list[str]:
-        """Reasons not to send requests to this node; empty if it is healthy."""
         role = self.cluster.role
         found: list[str] = []
         if role.leader_node is None:
@@ -314,11 +382,9 @@ class ClusterNode:
         return found + self.divergence.problems()
 
     async def transfer(self, target: str | None) -> None:
-        """Transfer leadership to `target`, or to any node. Works on every node. Raises MembershipRejected, NotLeading,
-        ForwardedError."""
         former = self.cluster.role.leader_node
         with suppress(MutationOutcomeUnknown):  # a former leader may not answer; the loop below checks the result
-            await self._run_on_leader("transfer", target)
+            await self._run_on_leader(TransferLeadership(target))
         deadline = self._loop.time() + LEADER_SECONDS
         while self.cluster.role.leader_node in (None, former):
             if self._loop.time() > deadline:
@@ -326,20 +392,18 @@ class ClusterNode:
             await asyncio.sleep(POLL_SECONDS)
 
     async def remove(self, node: str) -> None:
-        """Remove a node from the cluster. Works on every node. Raises MembershipRejected, NotLeading,
-        MutationOutcomeUnknown, ForwardedError."""
-        await self._run_on_leader("remove", node)
+        await self._run_on_leader(RemoveNode(node))
 
-    async def _run_on_leader(self, name: str, content: Any) -> None:
+    async def _run_on_leader(self, request: NodeMessage[None]) -> None:
         try:
-            await self.ask_leader(name, content)
+            await self.ask_leader(request)
         except RemoteError as error:
             raise ForwardedError(error) from None
 
-    async def _handle_transfer(self, node: str, target: Any) -> None:
+    async def _handle_transfer(self, node: str, request: TransferLeadership) -> None:
         """Raises WrongNode if this node does not lead, so that the caller tries another one."""
         try:
-            await asyncio.wrap_future(self.cluster.port.transfer(target))
+            await asyncio.wrap_future(self.cluster.port.transfer(request.target))
         except RaftNotLeader:
             raise WrongNode from None
 
@@ -374,9 +438,9 @@ class ClusterNode:
             for holder in list(project.holders):
                 await holder.abort("this node is no longer the leader of the cluster")
 
-    async def _handle_barrier(self, node: str, strict: Any) -> int:
+    async def _handle_barrier(self, node: str, request: FetchReadIndex) -> int:
         try:
-            index = await asyncio.wrap_future(self.cluster.port.read_barrier(bool(strict)))
+            index = await asyncio.wrap_future(self.cluster.port.read_barrier(request.strict))
             # Internal entries of Raft, such as those after an election, are never delivered.
             return min(index, self.cluster.visible_index)
         except NotProcessed:
@@ -386,14 +450,14 @@ class ClusterNode:
         if self.cluster.role.leader_node is None:
             return
         try:
-            await self.wait_for_index(project, int(await self.ask_leader("upgrade", project)))
+            await self.wait_for_index(project, await self.ask_leader(UpgradeProject(project)))
         except (NotProcessed, NotFound, RemoteError) as problem:
             logger.info("project %s was not moved to its newest contract: %s", project, problem)
 
-    async def _handle_upgrade(self, node: str, project: Any) -> int:
+    async def _handle_upgrade(self, node: str, request: UpgradeProject) -> int:
         if not self.cluster.leading:
             raise WrongNode
-        async with self.catalog.hold(project) as opened:
+        async with self.catalog.hold(request.project) as opened:
             await self.catalog.upgrade_contract(opened)
         return self.cluster.visible_index
 
@@ -415,11 +479,14 @@ class ClusterNode:
     def fetch_base(self, project: str, base: str) -> None:
         self._bases.fetch(project, base)
 
+    def replicate_base(self, project: str, base: str) -> None:
+        self._bases.replicate_base(project, base)
+
     def on_divergence(self, project: str, seq: int) -> None:
         self._call_on_loop(self.divergence.compare, project, seq)
 
     def on_published(self, project: str, version: int, hash: str) -> None:
-        self._call_on_loop(self.snapshot_copies.copy, project, version, hash)
+        self._call_on_loop(self._snapshot_copies.copy, project, version, hash)
 
     def on_role(self, role: RaftRole) -> None:
         self._call_on_loop(self._role_changed, role)

@@ -14,22 +14,24 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, closing
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 import apsw
+from msgspec import Struct
 
 from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
+from ..cluster.node_messages import NodeMessage
 from ..errors import Damaged, NotFound, ShareliteError
 from ..project.project import Project
 from ..storage.files import Files
 from ..storage.snapshots.manifest import CHUNK, Manifest, decode, encode
 from ..sync import digests
 from ..sync.apply_changes import POSITION
-from ..sync.log_entry import LogRecord
+from ..sync.log_entry import EntryKind, LogRecord
 from ..sync.log_recovery import decode_base
 from ..sync.project_log import ProjectLog
 from ..sync.stored_tables import read_tables
-from .peer_snapshots import CHUNKS_PER_ANSWER
+from .peer_snapshots import CHUNKS_PER_ANSWER, FetchChunks
 
 logger = logging.getLogger(__name__)
 
@@ -48,9 +50,37 @@ RETRY_SECONDS = 1.0
 PARTIAL_SUFFIX = ".part"
 
 
-class CopyRequest(NamedTuple):
-    """`raft_index`: the copy must include everything up to it. `force_rows`: copy the rows even if the log is short."""
+class StoredRecord(Struct, frozen=True, array_like=True):
+    """A log record, and the digest of the log after it."""
 
+    seq: int
+    kind: EntryKind
+    version: int | None
+    body: bytes
+    digest: bytes
+
+
+class LogPage(Struct, frozen=True):
+    """`digest`: of the log before the records; None if it does not reach that far."""
+
+    epoch: str
+    digest: bytes | None
+    records: list[StoredRecord]
+
+
+class FetchLog(NodeMessage[LogPage], frozen=True):
+    """The records after the seq `after`, from a log that includes everything up to `raft_index`."""
+
+    project: str
+    after: int
+    raft_index: int
+
+
+class FetchCopy(NodeMessage[bytes | None], frozen=True):
+    """The encoded manifest of a recent snapshot that includes everything up to `raft_index`; None if replaying the log
+    is faster. `force_rows`: copy the rows even if the log is short."""
+
+    project: str
     raft_index: int
     force_rows: bool
     local_version: int
@@ -58,9 +88,8 @@ class CopyRequest(NamedTuple):
 
 class FileCopies:
     """`hold_at_index`: a local project that includes everything up to an index. `request_log`: the next records of a
-    log from another node, as `[epoch, digest at the seq, records]`, or None if the project was deleted. `fetch_base`:
-    fetch a base file; called on a worker and blocks. `close_and_rename`: close a project and rename its files with
-    another suffix."""
+    log from another node, or None if the project was deleted. `fetch_base`: fetch a base file; called on a worker and
+    blocks. `close_and_rename`: close a project and rename its files with another suffix."""
 
     def __init__(
         self,
@@ -68,7 +97,7 @@ class FileCopies:
         files: Files,
         data: Path,
         hold_at_index: Callable[[str, int], AbstractAsyncContextManager[Project]],
-        request_log: Callable[[list[Any], frozenset[str] | None], Awaitable[Any]],
+        request_log: Callable[[FetchLog, frozenset[str] | None], Awaitable[LogPage | None]],
         fetch_base: Callable[[str, str], None],
         close_and_rename: Callable[[str, str], Awaitable[None]],
     ) -> None:
@@ -79,19 +108,18 @@ class FileCopies:
         self._request_log = request_log
         self._fetch_base = fetch_base
         self._close_and_rename = close_and_rename
-        links.handle("copy", self._handle_copy)
+        links.handle(FetchCopy, self._handle_copy)
 
-    async def fetch(
-        self, project: str, request: CopyRequest, nodes: Sequence[str], sources: frozenset[str] | None
-    ) -> None:
+    async def fetch(self, request: FetchCopy, nodes: Sequence[str], sources: frozenset[str] | None) -> None:
         """Copy the rows and log of a project that is missing or far behind, reusing local data. If no node has a usable
         copy, the local log is unchanged or longer and can be replayed.
 
         `nodes`: where to fetch rows; `sources`: where to fetch the log, None for any node.
         """
+        project = request.project
         folder = self._data / "projects" / project
         try:
-            manifest = await self._copy_rows(project, request, nodes, folder)
+            manifest = await self._copy_rows(request, nodes, folder)
             if manifest is not None and await self._copy_log(
                 manifest, request.raft_index, sources, folder / f"log.db{PARTIAL_SUFFIX}"
             ):
@@ -101,22 +129,20 @@ class FileCopies:
             logger.warning("project %s is replayed instead of copied: %s", project, problem)
         await asyncio.to_thread(self._clean_up, folder, request.local_version)
 
-    async def _copy_rows(
-        self, project: str, request: CopyRequest, nodes: Sequence[str], folder: Path
-    ) -> Manifest | None:
+    async def _copy_rows(self, request: FetchCopy, nodes: Sequence[str], folder: Path) -> Manifest | None:
         """Copy and check the rows. None if the log is short or no node can provide them."""
         for attempt in range(ATTEMPTS):
             if attempt:
                 await asyncio.sleep(RETRY_SECONDS)
             for node in nodes:
                 try:
-                    offer = await self._links.request(node, "copy", [project, *request], SNAPSHOT_SECONDS)
+                    offer = await self._links.request(node, request, SNAPSHOT_SECONDS)
                     if offer is None:
                         return None
                     manifest = decode(offer, f"the manifest of node {node}")
-                    if manifest.project != project or manifest.count() != -(-manifest.size // CHUNK):
+                    if manifest.project != request.project or manifest.count() != -(-manifest.size // CHUNK):
                         raise Damaged(f"the manifest of node {node}", "belongs to another project")
-                    await self._close_and_rename(project, PARTIAL_SUFFIX)
+                    await self._close_and_rename(request.project, PARTIAL_SUFFIX)
                     await self._download(node, manifest, folder)
                     await asyncio.to_thread(self._check_rows, manifest, folder / f"data.db{PARTIAL_SUFFIX}")
                     return manifest
@@ -137,7 +163,7 @@ class FileCopies:
         for position in range(0, len(missing), CHUNKS_PER_ANSWER):
             indexes = missing[position : position + CHUNKS_PER_ANSWER]
             hashes = [manifest.chunk(index) for index in indexes]
-            chunks = await self._links.request(node, "chunks", hashes, REQUEST_SECONDS)
+            chunks = await self._links.request(node, FetchChunks(hashes), REQUEST_SECONDS)
             started = time.monotonic()
             await asyncio.to_thread(_write_chunks, path, indexes, hashes, chunks)
             await asyncio.to_thread(self._files.sync_file, path)
@@ -163,26 +189,25 @@ class FileCopies:
             if log.epoch != manifest.epoch:
                 raise Damaged(path.name, "belongs to an earlier log")
             while log.position.seq < manifest.seq:
-                answer = await self._request_log([manifest.project, log.position.seq, index], sources)
-                if answer is None:
+                page = await self._request_log(FetchLog(manifest.project, log.position.seq, index), sources)
+                if page is None:
                     return False
-                await asyncio.to_thread(self._append, log, path, answer)
+                await asyncio.to_thread(self._append, log, path, page)
             await asyncio.to_thread(connection.wal_checkpoint, mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
             return True
 
-    def _append(self, log: ProjectLog, path: Path, answer: list[Any]) -> None:
+    def _append(self, log: ProjectLog, path: Path, page: LogPage) -> None:
         """Append fetched records. Worker thread. Raises Damaged if they do not continue the local log."""
-        epoch, base, page = answer
-        if epoch != log.epoch or base != log.position.digest or not page:
+        if page.epoch != log.epoch or page.digest != log.position.digest or not page.records:
             raise Damaged(path.name, f"the log of another node does not continue after entry {log.position.seq}")
         chained = log.position.digest
-        for number, kind, _, body, digest in page:
-            chained = digests.chain(chained, body)
-            if chained != digest:
-                raise Damaged(path.name, f"another node sent a damaged entry {number}")
-            if kind == "base" and (base_file := decode_base(body)) is not None:
+        for record in page.records:
+            chained = digests.chain(chained, record.body)
+            if chained != record.digest:
+                raise Damaged(path.name, f"another node sent a damaged entry {record.seq}")
+            if record.kind == "base" and (base_file := decode_base(record.body)) is not None:
                 self._fetch_base(log.project, base_file.hash)  # the file must exist before the log refers to it
-        log.receive_all([LogRecord(number, kind, version, body) for number, kind, version, body, _ in page])
+        log.receive_all([LogRecord(each.seq, each.kind, each.version, each.body) for each in page.records])
 
     def _move_into_place(self, folder: Path) -> None:
         """Move the files into place, the log last. Worker thread. Raises OSError, and Damaged if the project already
@@ -206,13 +231,11 @@ class FileCopies:
             _remove_wal(path)
             path.unlink(missing_ok=True)
 
-    async def _handle_copy(self, node: str, content: Any) -> bytes | None:
-        """The manifest of a recent snapshot; None if the project should be replayed."""
-        project, index, rows, version = content
-        async with self._hold_at_index(project, index) as opened:
-            if rows:
+    async def _handle_copy(self, node: str, request: FetchCopy) -> bytes | None:
+        async with self._hold_at_index(request.project, request.raft_index) as opened:
+            if request.force_rows:
                 return encode((await opened.snapshot()).manifest)
-            if not is_copy_faster(opened.version - version, opened.summary.size):
+            if not is_copy_faster(opened.version - request.local_version, opened.summary.size):
                 return None
             return encode((await opened.snapshots.recent(RECENT_ENTRIES)).manifest)
 

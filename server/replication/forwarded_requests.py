@@ -10,35 +10,54 @@ import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-import msgspec
+from msgspec import Struct
 
 from ..auth import Identity
 from ..cluster.forwarding import ANSWER_SECONDS, ForwardedError
 from ..cluster.node_links import RemoteError
+from ..cluster.node_messages import NodeMessage
 
 if TYPE_CHECKING:
-    from .cluster_node import ClusterNode
+    from .node import Node
 
 Header = tuple[bytes, bytes]
 #: Routes whose time depends on the amount of data. The leader gets as long for them as for a mutation.
 BULK_ROUTES = re.compile(r"/v1/projects/[^/]+/(csv|rollback|merge)|/v1/contracts/[^/]+")
 
 
+class ForwardedResponse(Struct, frozen=True):
+    """`index`: the cluster's index after the request."""
+
+    index: int
+    status: int
+    headers: list[Header]
+    body: bytes
+
+
+class ForwardedRequest(NodeMessage[ForwardedResponse], frozen=True):
+    """To the leader: answer the HTTP request of a user whom the sender has authenticated."""
+
+    identity: Identity
+    method: str
+    path: str
+    query: bytes
+    headers: list[Header]
+    body: bytes
+
+
 async def forward_to_leader(
-    node: ClusterNode,
+    node: Node,
     identity: Identity,
     method: str,
     path: str,
     body: bytes,
     query: bytes,
     headers: Iterable[Header],
-) -> tuple[int, int, list[Header], bytes]:
-    """Return the cluster's index after the request, the status, headers and body. Raises NotLeading (the request had no
-    effect), MutationOutcomeUnknown, ForwardedError."""
-    content = [method, path, query, [list(each) for each in headers], body, msgspec.to_builtins(identity)]
+) -> ForwardedResponse:
+    """Raises NotLeading (the request had no effect), MutationOutcomeUnknown, ForwardedError."""
+    request = ForwardedRequest(identity, method, path, query, list(headers), body)
     seconds = ANSWER_SECONDS if BULK_ROUTES.fullmatch(path) else 0
     try:
-        index, status, response_headers, answer = await node.ask_leader("http", content, work_seconds=seconds)
+        return await node.ask_leader(request, work_seconds=seconds)
     except RemoteError as error:
         raise ForwardedError(error) from None
-    return index, status, [(name, value) for name, value in response_headers], answer

@@ -9,10 +9,10 @@ from __future__ import annotations
 import asyncio
 import logging
 from pathlib import Path
-from typing import Any
 
 from ..cluster.cluster_config import ClusterConfig
 from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
+from ..cluster.node_messages import NodeMessage
 from ..storage.files import Files
 from ..storage.node_identity import NodeIdentity, update_identity
 
@@ -23,6 +23,10 @@ RETRY_SECONDS = 0.1
 REPORT_SECONDS = 10.0
 
 
+class FetchIncarnations(NodeMessage[dict[str, int]], frozen=True):
+    """The highest incarnation of each node that the receiver knows."""
+
+
 async def resolve_identity(
     config: ClusterConfig, stored: NodeIdentity, files: Files, data: Path, links: NodeLinks
 ) -> tuple[NodeIdentity, bool]:
@@ -30,7 +34,7 @@ async def resolve_identity(
     journal = data / "raft"
     if journal.exists() and any(journal.iterdir()):
         return stored, config.joins or stored.incarnation > 1  # a later incarnation never founds a cluster
-    links.handle("incarnations", _no_incarnations)
+    links.handle(FetchIncarnations, _no_incarnations)
     others = [name for name in config.nodes if name != config.node]
     answers: dict[str, dict[str, int]] = {}
     reported_at = 0.0
@@ -38,7 +42,7 @@ async def resolve_identity(
         for name in others:
             if name not in answers:
                 try:
-                    answers[name] = await links.request(name, "incarnations", None, REQUEST_SECONDS)
+                    answers[name] = await links.request(name, FetchIncarnations(), REQUEST_SECONDS)
                 except (Unreachable, RemoteError) as problem:
                     logger.debug("%s", problem)
         highest = max((incarnations.get(config.node, 0) for incarnations in answers.values()), default=0)
@@ -56,6 +60,6 @@ async def resolve_identity(
     return stored, config.joins
 
 
-async def _no_incarnations(node: str, content: Any) -> dict[str, int]:
+async def _no_incarnations(node: str, request: FetchIncarnations) -> dict[str, int]:
     """Answer while this node does not know any incarnations yet."""
     return {}

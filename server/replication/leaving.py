@@ -6,13 +6,13 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from ..catalog.project_folders import WITHDRAWN_MARKER
 from ..cluster.raft import members
 from ..cluster.raft.journal import Journal, JournalIdentity, JournalSizes
 from ..cluster.raft.journal_disk import SystemDisk
 from ..errors import ShareliteError
 from ..storage.files import Files
 from ..storage.node_identity import JOURNAL, LEFT_JOURNAL, NodeIdentity, finish_leaving, identity, in_cluster
+from .replica_folders import WITHDRAWN_MARKER
 
 
 class CannotLeave(ShareliteError):

@@ -7,18 +7,17 @@ import logging
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
-
-import msgspec
 
 from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import NodeRecord
 from ..cluster.cluster_replicator import ClusterReplicator
 from ..cluster.forwarding import WrongNode
 from ..cluster.node_links import NodeLinks, NotReady, RemoteError, Unreachable
+from ..cluster.node_messages import NodeMessage
 from ..cluster.raft_port import Member, RaftNotLeader
 from ..errors import NotProcessed, ShareliteError
 from ..storage.files import Files
+from .joining import FetchIncarnations
 from .replicated_catalog import ReplicatedCatalog
 
 logger = logging.getLogger(__name__)
@@ -37,6 +36,28 @@ REMOVED_MESSAGE = (
 )
 
 
+class JoinCluster(NodeMessage[None], frozen=True):
+    """To the leader: make this node a member."""
+
+    record: NodeRecord
+
+
+class RegisterNode(NodeMessage[None], frozen=True):
+    """To the leader: store the addresses of a member in the catalog."""
+
+    record: NodeRecord
+
+
+class RemoveNode(NodeMessage[None], frozen=True):
+    """To the leader: remove a member."""
+
+    node: str
+
+
+class FetchMembers(NodeMessage[list[str] | None], frozen=True):
+    """The nodes in the receiver's catalog; None if it has not loaded it yet."""
+
+
 class Membership:
     """`fetch` gets the cluster's data before this node joins; `trim` is `CatchUp.trim` and `ask_leader` is
     `ClusterNode.ask_leader`. Event loop's thread."""
@@ -51,7 +72,7 @@ class Membership:
         data: Path,
         fetch: Callable[[], Awaitable[None]],
         trim: Callable[[], Awaitable[int]],
-        ask_leader: Callable[[str, Any], Awaitable[Any]],
+        ask_leader: Callable[[NodeMessage[None]], Awaitable[None]],
     ) -> None:
         self._cluster = cluster
         self._links = links
@@ -64,11 +85,11 @@ class Membership:
         self._ask_leader = ask_leader
         #: Whether another node reported that this one was removed.
         self.was_removed = False
-        links.handle("members", self._handle_members)
-        links.handle("incarnations", self._handle_incarnations)
-        links.handle("register", self._handle_register)
-        links.handle("join", self._handle_join)
-        links.handle("remove", self._handle_remove)
+        links.handle(FetchMembers, self._handle_members)
+        links.handle(FetchIncarnations, self._handle_incarnations)
+        links.handle(RegisterNode, self._handle_register)
+        links.handle(JoinCluster, self._handle_join)
+        links.handle(RemoveNode, self._handle_remove)
 
     def has_joined(self, me: NodeRecord) -> bool:
         """Whether this incarnation was ever a member. If it has been removed since, it must not join again by
@@ -82,7 +103,7 @@ class Membership:
                 await self._fetch()
                 for node in self._links.reachable():
                     try:
-                        await self._links.request(node, "join", msgspec.structs.astuple(me), JOIN_SECONDS)
+                        await self._links.request(node, JoinCluster(me), JOIN_SECONDS)
                         self._record_membership(me)
                         return
                     except RemoteError as error:
@@ -95,7 +116,7 @@ class Membership:
         """Store the addresses of this node in the cluster's catalog."""
         while self._catalog.nodes.get(me.id) != me:
             try:
-                await self._ask_leader("register", msgspec.structs.astuple(me))
+                await self._ask_leader(RegisterNode(me))
                 await asyncio.sleep(POLL_SECONDS)
             except (NotProcessed, RemoteError) as problem:
                 logger.info("registering this node failed, retrying: %s", problem)
@@ -112,7 +133,7 @@ class Membership:
         while self._cluster.role.leader_node is None and not self.was_removed:
             for node in self._links.reachable():
                 with suppress(RemoteError, Unreachable):
-                    members = await self._links.request(node, "members", None, REMOVAL_CHECK_SECONDS)
+                    members = await self._links.request(node, FetchMembers(), REMOVAL_CHECK_SECONDS)
                     self.was_removed = self.was_removed or (members is not None and self._links.me not in members)
             await asyncio.sleep(REMOVAL_CHECK_SECONDS)
         if self.was_removed:
@@ -122,10 +143,10 @@ class Membership:
         if not self.has_joined(me):
             self._files.write(self._path, str(me.incarnation).encode())
 
-    async def _handle_members(self, node: str, content: Any) -> list[str] | None:
+    async def _handle_members(self, node: str, request: FetchMembers) -> list[str] | None:
         return list(self._catalog.nodes) if self._replicated_catalog.ready else None
 
-    async def _handle_incarnations(self, node: str, content: Any) -> dict[str, int]:
+    async def _handle_incarnations(self, node: str, request: FetchIncarnations) -> dict[str, int]:
         """The highest known incarnation of each node. Includes nodes that have only contacted this Raft process, since
         a node votes and acknowledges before it is registered."""
         if not self._replicated_catalog.ready and self._files.read(self._path) is not None:
@@ -135,18 +156,17 @@ class Membership:
             incarnations[id] = max(incarnation, incarnations.get(id, 0))
         return incarnations
 
-    async def _handle_register(self, node: str, content: Any) -> int:
+    async def _handle_register(self, node: str, request: RegisterNode) -> None:
         if not self._cluster.leading:
             raise WrongNode
-        await self._catalog.put_node(NodeRecord(*content))
-        return self._cluster.visible_index
+        await self._catalog.put_node(request.record)
 
-    async def _handle_join(self, node: str, content: Any) -> int:
+    async def _handle_join(self, node: str, request: JoinCluster) -> None:
         """Add a member; a retry completes an interrupted change. The journal is trimmed first, because Raft sends the
         new member all of it, including what it has already fetched."""
         if not self._cluster.leading:
             raise WrongNode
-        me = NodeRecord(*content)
+        me = request.record
         port = self._cluster.port
         member = Member(me.id, me.incarnation, me.raft)
         status = await asyncio.wrap_future(port.status())
@@ -156,12 +176,12 @@ class Membership:
             await self._trim()
             await asyncio.wrap_future(port.add(member))
         await self._catalog.put_node(me)
-        return self._cluster.visible_index
 
-    async def _handle_remove(self, node: str, removed: Any) -> None:
+    async def _handle_remove(self, node: str, request: RemoveNode) -> None:
         """Remove a member; a retry completes an interrupted change."""
         if not self._cluster.leading:
             raise WrongNode
+        removed = request.node
         status = await asyncio.wrap_future(self._cluster.port.status())
         if removed not in self._catalog.nodes or any(member.node == removed for member in status.members):
             try:

@@ -10,9 +10,9 @@ import asyncio
 import logging
 from collections import OrderedDict
 from collections.abc import Callable, Iterable
-from typing import Any
 
 from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
+from ..cluster.node_messages import NodeMessage
 from ..errors import Damaged, NotFound, Unavailable
 from ..storage.snapshots.manifest import CHUNK, Manifest, Snapshot, decode, encode
 from ..storage.snapshots.snapshot_store import SnapshotStores
@@ -26,8 +26,19 @@ REQUEST_SECONDS = 10.0
 #: Seconds to wait for a snapshot on an unreachable node. After that, clients are sent to a newer one.
 WAIT_SECONDS = 60.0
 
-#: Project, version, hash.
-Address = tuple[str, int, str]
+
+class FetchManifest(NodeMessage[bytes], frozen=True):
+    """The encoded manifest of a snapshot."""
+
+    project: str
+    version: int
+    hash: str
+
+
+class FetchChunks(NodeMessage[list[bytes | None]], frozen=True):
+    """The content of up to `CHUNKS_PER_ANSWER` chunks; None for those that the node lacks."""
+
+    hashes: list[bytes]
 
 
 class PeerSnapshots:
@@ -37,22 +48,25 @@ class PeerSnapshots:
         self._links = links
         self._snapshot_stores = snapshot_stores
         self._members = members
-        self._manifests: OrderedDict[Address, Snapshot] = OrderedDict()
-        links.handle("snapshot", self._handle_snapshot)
-        links.handle("chunks", self._handle_chunks)
+        self._manifests: OrderedDict[FetchManifest, Snapshot] = OrderedDict()
+        links.handle(FetchManifest, self._handle_snapshot)
+        links.handle(FetchChunks, self._handle_chunks)
 
     async def fetch_manifest(self, project: str, version: int, hash: str) -> Snapshot | None:
         """The manifest of another node's snapshot; None if no reachable node has it."""
-        address = (project, version, hash)
+        address = FetchManifest(project, version, hash)
         cached = self._manifests.get(address)
         if cached is not None:
             self._manifests.move_to_end(address)
             return cached
         for node in self._links.reachable():
             try:
-                content = await self._links.request(node, "snapshot", list(address), REQUEST_SECONDS)
+                content = await self._links.request(node, address, REQUEST_SECONDS)
                 manifest = decode(content, "another node's manifest")
-                if (manifest.project, manifest.version, manifest.hash) != address or len(manifest.chunks) % 32:
+                if (
+                    FetchManifest(manifest.project, manifest.version, manifest.hash) != address
+                    or len(manifest.chunks) % 32
+                ):
                     raise Damaged("another node's manifest", "belongs to another snapshot")
             except (RemoteError, Unreachable, Damaged) as problem:
                 logger.info("node %s did not send a snapshot: %s", node, problem)
@@ -98,7 +112,7 @@ class PeerSnapshots:
     async def _fetch(self, missing: list[bytes]) -> None:
         for node in self._links.reachable():
             try:
-                answer = await self._links.request(node, "chunks", missing, REQUEST_SECONDS)
+                answer = await self._links.request(node, FetchChunks(missing), REQUEST_SECONDS)
             except (RemoteError, Unreachable) as problem:
                 logger.info("node %s did not send snapshot chunks: %s", node, problem)
                 continue
@@ -115,15 +129,15 @@ class PeerSnapshots:
         self._snapshot_stores.has_garbage = True
         return [digest for digest in hashes if digest not in stored]
 
-    async def _handle_snapshot(self, node: str, content: Any) -> bytes:
-        project, version, hash = content
-        snapshot = await asyncio.to_thread(self._snapshot_stores.of(project).find, version, hash)
+    async def _handle_snapshot(self, node: str, request: FetchManifest) -> bytes:
+        snapshots = self._snapshot_stores.of(request.project)
+        snapshot = await asyncio.to_thread(snapshots.find, request.version, request.hash)
         if snapshot is None:
-            raise NotFound("snapshot", f"{version}-{hash}.db")
+            raise NotFound("snapshot", f"{request.version}-{request.hash}.db")
         return encode(snapshot.manifest)
 
-    async def _handle_chunks(self, node: str, content: Any) -> list[bytes | None]:
-        return await asyncio.to_thread(lambda: [self._read(digest) for digest in content[:CHUNKS_PER_ANSWER]])
+    async def _handle_chunks(self, node: str, request: FetchChunks) -> list[bytes | None]:
+        return await asyncio.to_thread(lambda: [self._read(digest) for digest in request.hashes[:CHUNKS_PER_ANSWER]])
 
     def _read(self, digest: bytes) -> bytes | None:
         try:

@@ -23,6 +23,7 @@ from ..errors import Damaged, MutationOutcomeUnknown, NotLeading, NotWritable, Q
 from ..model import Change
 from ..project.project import Project
 from ..sync.wire_format import decode_commit
+from .local_replicas import LocalReplicas
 
 logger = logging.getLogger(__name__)
 #: First and longest pause between attempts, in seconds; it doubles each time.
@@ -31,16 +32,19 @@ MAX_PAUSE = 5.0
 
 
 class ReplicatedCatalog:
-    """Keeps a catalog in step with the cluster. `on_project_change` is called for changed projects, `on_io_error` if
-    files cannot be read or written."""
+    """Keeps a catalog in step with the cluster. `on_io_error` is called if files cannot be read or written."""
 
     def __init__(
-        self, catalog: Catalog, cluster: ClusterReplicator, on_io_error: Callable[[BaseException], None]
+        self,
+        catalog: Catalog,
+        replicas: LocalReplicas,
+        cluster: ClusterReplicator,
+        on_io_error: Callable[[BaseException], None],
     ) -> None:
         self._catalog = catalog
+        self._replicas = replicas
         self._cluster = cluster
         self._on_io_error = on_io_error
-        self.on_project_change: list[Callable[[ProjectRecord], None]] = []
         self.on_nodes_change: list[Callable[[], None]] = []
         self._own: Project | None = None
         self._applied_version = 0
@@ -62,14 +66,14 @@ class ReplicatedCatalog:
         """Delete the files of projects that the catalog's log marks as deleted. The node may have missed a deletion
         or been stopped during one. Files that the log does not mention stay, because their project may be about to
         arrive."""
-        unknown_folders = await self._catalog.replicas.unknown_folders()
+        unknown_folders = await self._replicas.unknown_folders()
         version = 0
         while unknown_folders and version < own.version:
             for commit in await own.commits(version):
                 for change in decode_commit(commit.json).changes:
                     if (change.table, change.op) == ("project", "d") and change.key[0] in unknown_folders:
                         self._cluster.apply_queue(str(change.key[0])).close()
-                        await self._catalog.replicas.remove(str(change.key[0]))
+                        await self._replicas.remove(str(change.key[0]))
                 version = commit.version
 
     @property
@@ -119,17 +123,16 @@ class ReplicatedCatalog:
         await self._changed.wait()
 
     async def _open_or_create(self) -> Project:
-        apply_queue = self._cluster.apply_queue(CATALOG_ID)
         while True:
             changed = self._changed  # taken first, so that no change during the attempt is missed
             try:
-                return await self._catalog.replicas.open_catalog(apply_queue)
+                return await self._replicas.open_catalog()
             except (FilesNotHere, Damaged):
                 if not self._cluster.leading:
                     await changed.wait()
                     continue
             try:
-                await self._catalog.replicas.create_catalog(apply_queue)
+                await self._replicas.create_catalog()
             except (NotLeading, MutationOutcomeUnknown) as problem:
                 logger.warning("cannot create the catalog, retrying: %s", problem)
                 await asyncio.sleep(MIN_PAUSE)
@@ -139,14 +142,16 @@ class ReplicatedCatalog:
         apply_queue = self._cluster.apply_queue(project)
         pause = MIN_PAUSE
         reported = ""
-        while apply_queue.wake is None and (first := apply_queue.first()) is not None:
+        while not apply_queue.has_subscriber and (first := apply_queue.first()) is not None:
             try:
                 await self.wait_for_index(CATALOG_ID, first.index)  # find out whether the project exists at that point
                 record = self._catalog.projects.get_any(project)
                 if record is None or record.state == "deleting":
                     apply_queue.close()
-                elif not self._catalog.is_creating(project):
-                    await self._catalog.replicas.apply_delivered(project)
+                elif self._catalog.is_creating(project):  # it ends only if the event loop runs
+                    await asyncio.sleep(MIN_PAUSE)
+                else:
+                    await self._replicas.apply_delivered(project)
             except Quarantined:  # the comparison between nodes decides
                 return
             except (apsw.Error, OSError, NotWritable) as problem:
@@ -197,14 +202,14 @@ class ReplicatedCatalog:
         existing = self._catalog.projects.get_any(id)
         if op == "d":
             self._cluster.apply_queue(id).close()
-            await self._catalog.replicas.remove(id)
+            await self._replicas.remove(id)
         elif op == "i" and existing is None:
             self._catalog.projects.put(ProjectRecord(id=id, **values))
         elif op == "u" and existing is not None:
             record = msgspec.structs.replace(existing, **values)
             self._catalog.projects.put(record)
             if record.state == "deleting":
-                await self._catalog.replicas.close(id)
+                await self._replicas.close(id)
             elif record.state == "ready":
-                for listener in self.on_project_change:
+                for listener in self._catalog.on_record_change:
                     listener(record)

@@ -122,7 +122,7 @@ class DownloadAccess:
     async def existing(self, version: int, hash: str) -> Snapshot:
         """A snapshot that this node or another one stores. Raises SnapshotGone, Unavailable."""
         snapshot = await asyncio.to_thread(self.store().find, version, hash)
-        if snapshot is None and self._services.node is not None:
+        if snapshot is None:
             snapshot = await self._services.node.peer_snapshots.fetch_manifest(self._access.id, version, hash)
         if snapshot is None:
             raise SnapshotGone(version)
@@ -137,17 +137,17 @@ class DownloadAccess:
         snapshot = store.cached(version, hash) or await asyncio.to_thread(store.find, version, hash)
         if snapshot is not None:
             return snapshot
-        peers = None if self._services.node is None else self._services.node.peer_snapshots
-        if peers is not None and (snapshot := await peers.fetch_manifest(self._access.id, version, hash)):
+        peers = self._services.node.peer_snapshots
+        if snapshot := await peers.fetch_manifest(self._access.id, version, hash):
             span = needed(snapshot)
             if span is None or await peers.fetch_range(snapshot, *span):
                 return snapshot
         newest = await asyncio.to_thread(store.newest)
         known = await self._services.catalog.was_published(self._access.id, version, hash)
         retired = known and newest is not None and newest.manifest.version >= version
-        if peers is not None and not retired and peers.lost_node_recently():
+        if not retired and peers.lost_node_recently():
             raise Unavailable("the node that may have this snapshot cannot be reached", 2.0)
-        if not known and (peers is None or not peers.has_unreachable_nodes()):
+        if not known and not peers.has_unreachable_nodes():
             raise NotFound("snapshot", f"{version}-{hash}.db")
         # The holder of a signed URL may have lost access, and learns nothing about later versions.
         raise SnapshotGone(version, None if isinstance(self._access, SignedAccess) else newest)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import msgspec
-
 from ..budget import Reservation
 from ..cluster import mutation_codec
 from ..cluster.forwarding import WrongNode, offload_if_large
@@ -11,7 +9,6 @@ from ..errors import ShareliteError
 from ..model import Rejection
 from ..project.interactive_transactions import InteractiveTransaction
 from ..project.project_sql import StatementRejected
-from ..replication.cluster_node import ClusterNode
 from ..sql.sql_requests import SqlRequest
 from .leader_sql import (
     BeginStep,
@@ -29,12 +26,13 @@ from .services import Services
 from .sql_access import SqlAccess
 
 
-async def answer_follower(services: Services, node: ClusterNode, follower: str, content: bytes) -> bytes:
+async def answer_follower(services: Services, follower: str, request: SqlForLeader) -> SqlFromLeader:
     """Perform one step for a caller of another node. Raises WrongNode."""
-    if not node.cluster.leading:
+    node = services.node
+    if not node.leading:
         raise WrongNode
-    request = msgspec.msgpack.decode(content, type=SqlForLeader)
-    answer = SqlFromLeader()
+    response = outcome = b""
+    failure = state = None
     transaction: InteractiveTransaction | None = None
     try:
         sql = SqlAccess(await ProjectAccess.find(services, request.identity, request.project, ProjectAction.QUERY))
@@ -44,19 +42,18 @@ async def answer_follower(services: Services, node: ClusterNode, follower: str, 
             case RunStep():
                 transaction = None if step.transaction is None else sql.transaction(step.transaction)
                 with Reservation(services.catalog.memory, f"user {request.identity.user}") as memory:
-                    memory.add(len(content))
-                    statements = await offload_if_large(mutation_codec.decode, step.statements, len(content))
+                    memory.add(len(step.statements))
+                    statements = await offload_if_large(mutation_codec.decode, step.statements, len(step.statements))
                     run = SqlRequest(statements, step.atomic, step.id)
-                    answer.response = await (sql.run(run) if transaction is None else sql.run_in(transaction, run))
+                    response = await (sql.run(run) if transaction is None else sql.run_in(transaction, run))
             case CommitStep():
-                answer.outcome = mutation_codec.encode(await sql.commit(step.transaction, step.id, step.tag))
+                outcome = mutation_codec.encode(await sql.commit(step.transaction, step.id, step.tag))
             case RollbackStep():
                 await sql.rollback(step.transaction)
     except ShareliteError as problem:
         version = problem.version if isinstance(problem, StatementRejected) else None
         rejection = Rejection(problem.code, str(problem), problem.errors)
-        answer.failure = LeaderFailure(rejection, version, getattr(problem, "retry_after", None))
+        failure = LeaderFailure(rejection, version, getattr(problem, "retry_after", None))
     if transaction is not None and transaction.ended is None:
-        answer.transaction = TransactionState(transaction.id, transaction.version, transaction.writing)
-    answer.index = node.cluster.visible_index
-    return msgspec.msgpack.encode(answer)
+        state = TransactionState(transaction.id, transaction.version, transaction.writing)
+    return SqlFromLeader(node.visible_index, response, outcome, state, failure)

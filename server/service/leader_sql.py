@@ -9,17 +9,17 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 
-import msgspec
 from msgspec import Struct
 
 from ..auth import Identity
 from ..cluster import mutation_codec
 from ..cluster.forwarding import ForwardedError, offload_if_large
 from ..cluster.node_links import RemoteError
+from ..cluster.node_messages import NodeMessage
 from ..errors import MutationOutcomeUnknown, NotProcessed, ShareliteError, Unavailable
 from ..model import MutationId, Outcome, Rejection
 from ..project.project_sql import StatementRejected
-from ..replication.cluster_node import ClusterNode
+from ..replication.node import Node
 from ..sql.sql_requests import Mode, SqlRequest
 from ..sql.transaction_lease import LeaseExpired
 from .project_access import ProjectAccess
@@ -55,12 +55,6 @@ class RollbackStep(Struct, frozen=True, tag=True):
 SqlStep = RunStep | BeginStep | CommitStep | RollbackStep
 
 
-class SqlForLeader(Struct, frozen=True):
-    identity: Identity
-    project: str
-    step: SqlStep
-
-
 class TransactionState(Struct, frozen=True):
     id: str
     version: int
@@ -75,21 +69,29 @@ class LeaderFailure(Struct, frozen=True):
     retry_after: float | None
 
 
-class SqlFromLeader(Struct, kw_only=True):
+class SqlFromLeader(Struct, frozen=True):
     """`index`: of the cluster after the step. `response`: to statements; `outcome`: of a commit, encoded by
     `mutation_codec`. `transaction`: None unless it is open."""
 
-    index: int = 0
-    response: bytes = b""
-    outcome: bytes = b""
-    transaction: TransactionState | None = None
-    failure: LeaderFailure | None = None
+    index: int
+    response: bytes
+    outcome: bytes
+    transaction: TransactionState | None
+    failure: LeaderFailure | None
 
     def raise_failure(self) -> None:
         if self.failure is not None and self.failure.version is not None:
             raise StatementRejected(Outcome("rejected", self.failure.version, self.failure.rejection))
         if self.failure is not None:
             raise RemoteRejection(self.failure)
+
+
+class SqlForLeader(NodeMessage[SqlFromLeader], frozen=True):
+    """To the leader: perform one step for a caller whom the sender has authenticated."""
+
+    identity: Identity
+    project: str
+    step: SqlStep
 
 
 class RemoteRejection(ShareliteError):
@@ -106,7 +108,7 @@ class LeaderSql:
     """The leader, on behalf of one caller. All methods raise NotLeading (nothing happened), MutationOutcomeUnknown and
     ForwardedError; those that return a result also raise the leader's errors."""
 
-    def __init__(self, node: ClusterNode, access: ProjectAccess) -> None:
+    def __init__(self, node: Node, access: ProjectAccess) -> None:
         self._node = node
         self._access = access
 
@@ -114,12 +116,11 @@ class LeaderSql:
     def unless_leading(access: ProjectAccess) -> LeaderSql | None:
         """None if this node can do the work itself."""
         node = access.services.node
-        return None if node is None or node.cluster.leading else LeaderSql(node, access)
+        return None if node.leading else LeaderSql(node, access)
 
     async def ask(self, step: SqlStep) -> SqlFromLeader:
-        request = msgspec.msgpack.encode(SqlForLeader(self._access.identity, self._access.id, step))
         try:
-            return msgspec.msgpack.decode(await self._node.ask_leader("sql", request), type=SqlFromLeader)
+            return await self._node.ask_leader(SqlForLeader(self._access.identity, self._access.id, step))
         except RemoteError as error:
             raise ForwardedError(error) from None
 

@@ -2,22 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from msgspec import Struct
 from msgspec.structs import asdict
 
 from ..auth import Identity
 from ..backup.restore_point import RestorePoint
 from ..errors import ShareliteError, Unavailable
-from ..replication.cluster_node import ClusterNode
+from ..replication.node import ClusterStatus, Node
 from .permissions import ServerAction, is_allowed, require_action
 from .services import Backup, Services
-
-
-class NotClustered(ShareliteError):
-    code = "not_found"
-    message = "this server does not belong to a cluster"
 
 
 class NoBackup(ShareliteError):
@@ -66,7 +59,7 @@ class OperatorAccess:
         self._services = services
         self._identity = identity
 
-    async def cluster_status(self) -> dict[str, Any]:
+    async def cluster_status(self) -> ClusterStatus:
         return await self._node(ServerAction.VIEW_CLUSTER).status()
 
     async def remove_node(self, node: str) -> None:
@@ -75,11 +68,8 @@ class OperatorAccess:
     async def transfer_leadership(self, node: str | None) -> None:
         await self._node(ServerAction.MANAGE_CLUSTER).transfer(node)
 
-    def _node(self, action: ServerAction) -> ClusterNode:
-        """Raises NotClustered."""
+    def _node(self, action: ServerAction) -> Node:
         require_action(self._identity, action)
-        if self._services.node is None:
-            raise NotClustered
         return self._services.node
 
     def backup_status(self) -> BackupStatus:
@@ -121,7 +111,7 @@ class OperatorAccess:
         services = self._services
         sees_reasons = is_allowed(self._identity, ServerAction.MONITOR)
         try:
-            if services.node is not None and (problems := services.node.problems()):
+            if problems := services.node.problems():
                 raise Unavailable("; ".join(problems))
             await services.catalog.check_ready()
         except Unavailable:
@@ -141,15 +131,7 @@ class OperatorAccess:
         services = self._services
         metrics = services.metrics
         metrics.set_projects(services.catalog.counts())
-        if services.node is not None:
-            cluster = services.node.cluster
-            metrics.set_cluster(
-                cluster.leading,
-                cluster.role.term,
-                cluster.delivered,
-                cluster.queued_bytes,
-                services.node.divergence.withdrawn_count,
-            )
+        services.node.update_metrics(metrics)
         if services.backup is not None:
             scheduler = services.backup.scheduler
             metrics.set_backup(scheduler.lag_seconds, scheduler.pending_count, scheduler.failing)

@@ -74,7 +74,7 @@ class ProjectAccess:
         this node cannot reach or prove the consistency level."""
         node = services.node
         index = None
-        if node is not None and level in ("linearizable", "strict"):
+        if level in ("linearizable", "strict"):
             index = await node.wait_for_catalog(level == "strict")  # the catalog is current, too
         try:
             record = await (services.catalog.find_named(project) if by_name else services.catalog.find(project))
@@ -86,7 +86,7 @@ class ProjectAccess:
             if action is ProjectAction.MUTATE and not identity.anonymous:
                 raise MutationForbidden(forbidden, (await services.catalog.summary(record.id)).version) from None
             raise
-        if node is not None and index is not None:
+        if index is not None:
             await node.wait_for_index(record.id, index)
         return access
 

@@ -15,7 +15,7 @@ from ..catalog.text_compaction import TextCompaction
 from ..metrics import Metrics
 from ..project.interactive_transactions import InteractiveTransactions
 from ..project.project import Project
-from ..replication.cluster_node import ClusterNode
+from ..replication.node import Node
 from ..storage.snapshots.signed_urls import Signer
 from ..transfer.export_service import ExportService
 from ..transfer.import_service import ImportService
@@ -30,10 +30,7 @@ class Backup(NamedTuple):
 
 
 class Services:
-    """Shared by all callers, and without access checks: interfaces pass it to an `...Access` class with an identity.
-
-    `node` is the server's part in a cluster; None for a standalone server.
-    """
+    """Shared by all callers, and without access checks: interfaces pass it to an `...Access` class with an identity."""
 
     def __init__(
         self,
@@ -41,7 +38,7 @@ class Services:
         authorizer: Authorizer,
         metrics: Metrics,
         signer: Signer,
-        node: ClusterNode | None,
+        node: Node,
         imports: ImportService,
         exports: ExportService,
         texts: TextCompaction,

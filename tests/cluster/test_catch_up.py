@@ -14,31 +14,30 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from msgspec.structs import astuple
 
 from sharelite.catalog.catalog import Catalog
 from sharelite.catalog.catalog_records import NodeRecord
-from sharelite.catalog.local_replicas import LocalReplicas
-from sharelite.catalog.project_folders import CATALOG_ID, FilesNotHere, ProjectFolders
-from sharelite.cluster.apply_queue import ApplyQueue
+from sharelite.catalog.project_folders import CATALOG_ID, FilesNotHere
 from sharelite.cluster.record_payload import ProposedEntry
-from sharelite.cluster.single_node import SingleNode
 from sharelite.errors import Damaged, DiskFull, NotLeading
+from sharelite.project.no_replication import NoReplication
 from sharelite.project.project import Project
 from sharelite.replication import catch_up, file_copies
 from sharelite.replication.catch_up import CatchUp
-from sharelite.replication.file_copies import FileCopies
+from sharelite.replication.file_copies import FetchLog, FileCopies, LogPage
+from sharelite.replication.local_replicas import LocalReplicas
+from sharelite.replication.membership import JoinCluster
 from sharelite.replication.peer_snapshots import PeerSnapshots
+from sharelite.replication.replica_folders import ReplicaFolders
 from sharelite.replication.replicated_catalog import ReplicatedCatalog
 from sharelite.storage.files import Files
 from sharelite.storage.snapshots.manifest import CHUNK
-from sharelite.storage.snapshots.snapshot_store import SnapshotStores
 from sharelite.sync.apply_changes import Mismatch
 from sharelite.sync.project_log import read_records
 from tests.support.foreign_databases import SAMPLE, database_bytes
 from tests.support.import_export import import_file
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
-from tests.support.in_process_workers import InProcessChunkMaker, workers_on
+from tests.support.in_process_workers import resources_on
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.pipeline_internals import PipelineInternals
 from tests.support.replicas import (
@@ -189,7 +188,7 @@ def test_a_joining_node_receives_each_entry_once(cluster: InProcessCluster) -> N
     first = next(node for node in "abc" if cluster.node(node).cluster.leading)
     had = cluster.node(first).cluster.delivered
     new = NodeRecord("d", 1, "127.0.0.1:1", "127.0.0.1:2", "http://127.0.0.1:3")
-    cluster.run(first, cluster.node(first).membership._handle_join("d", astuple(new)))
+    cluster.run(first, cluster.node(first).membership._handle_join("d", JoinCluster(new)))
     assert cluster.memory.log.trimmed is not None and cluster.memory.log.trimmed[0] >= had
 
 
@@ -213,10 +212,10 @@ def test_a_deletion_delivered_during_startup_is_applied(cluster: InProcessCluste
     write(cluster, "a", stays, "one")
     found = LocalReplicas.open_catalog
 
-    async def late(self: LocalReplicas, apply_queue: ApplyQueue) -> Project:
-        while apply_queue.first() is None:
+    async def late(self: LocalReplicas) -> Project:
+        while not self._folders.has_unapplied(CATALOG_ID):
             await asyncio.sleep(0.01)
-        return await found(self, apply_queue)
+        return await found(self)
 
     LocalReplicas.open_catalog = late  # type: ignore[method-assign]
     try:
@@ -275,15 +274,15 @@ def test_a_project_under_constant_writes_can_be_fetched(cluster: InProcessCluste
     answer = CatchUp._handle_log
     requests = 0
 
-    async def written_before(self: CatchUp, node: str, content: Any) -> Any:
+    async def written_before(self: CatchUp, node: str, request: FetchLog) -> LogPage:
         nonlocal requests
         requests += 1
         assert requests < 10
         await asyncio.to_thread(write, cluster, "a", project, "meanwhile", counter=requests)
-        return await answer(self, node, content)
+        return await answer(self, node, request)
 
     leader = cluster.node("a")
-    leader.links.handle("log", partial(written_before, leader.catchup))
+    leader.links.handle(FetchLog, partial(written_before, leader.catchup))
     cluster.run("c", cluster.node("c").catchup.fetch(project, 0, frozenset("a")))
     assert requests == 1 and texts(cluster, "c", project, "?level=strict") == ["meanwhile"]
 
@@ -558,16 +557,15 @@ def test_files_emptied_by_a_power_loss_count_as_damaged_only_if_the_cluster_has_
     files = Files(in_cluster=True)
     (tmp_path / "projects" / project).mkdir(parents=True)
     files.log(tmp_path / "projects" / project / "log.db").close()
-    apply_queue = MemoryCluster("a").replicator("a").apply_queue(project)
+    replicator = MemoryCluster("a").replicator("a")
+    apply_queue = replicator.apply_queue(project)
     with ThreadPoolExecutor(2) as pool:
-        folders = ProjectFolders(
-            files, tmp_path, workers_on(pool), SingleNode(), {}, SnapshotStores(files, tmp_path, InProcessChunkMaker())
-        )
+        folders = ReplicaFolders(resources_on(pool, files, tmp_path), NoReplication(), replicator)
         with pytest.raises(FilesNotHere, match="not on this node yet"):
-            folders.open(project, apply_queue)
+            folders.open(project)
         apply_queue.put(9, ProposedEntry(project, "e" * 32, b"t" * 16, 5, b"d" * 16, b"", 6, "commits", 6, b""))
         with pytest.raises(Damaged, match="contains no version"):
-            folders.open(project, apply_queue)
+            folders.open(project)
     with closing(files.log(tmp_path / "projects" / project / "log.db")) as log:
         assert log.execute("SELECT epoch FROM identity").get == "e" * 32, "the first attempt did not know the epoch"
 
@@ -580,23 +578,21 @@ def test_a_node_that_failed_to_create_the_catalog_takes_the_epoch_of_the_one_tha
             replicator = memory.replicator(name)
             data = tmp_path / name
             replicator.start()
-            stores = SnapshotStores(files, data, InProcessChunkMaker())
-            folders = ProjectFolders(files, data, workers_on(pool), replicator, {}, stores)
-            nodes[name] = replicator, folders, replicator.apply_queue(CATALOG_ID)
-        (leader, winner, winner_queue) = nodes["a"]
-        (_, loser, loser_queue) = nodes["b"]
+            nodes[name] = replicator, ReplicaFolders(resources_on(pool, files, data), NoReplication(), replicator)
+        (leader, winner) = nodes["a"]
+        (_, loser) = nodes["b"]
         wait_for(lambda: leader.role.leader)
         with pytest.raises(NotLeading):
-            loser.create_catalog(loser_queue)
-        winner.create_catalog(winner_queue)
-        wait_for(lambda: loser_queue.first() is not None)
+            loser.create_catalog()
+        winner.create_catalog()
+        wait_for(lambda: loser.has_unapplied(CATALOG_ID))
 
-        async def epoch(folders: ProjectFolders, apply_queue: ApplyQueue) -> str:
-            catalog = folders.open(CATALOG_ID, apply_queue)
+        async def epoch(folders: ReplicaFolders) -> str:
+            catalog = folders.open(CATALOG_ID)
             await catalog.close()
             return catalog.epoch
 
-        assert asyncio.run(epoch(loser, loser_queue)) == asyncio.run(epoch(winner, winner_queue))
+        assert asyncio.run(epoch(loser)) == asyncio.run(epoch(winner))
 
 
 @pytest.mark.parametrize("route", ["contract", "tables", "snapshot", "export"])
@@ -631,8 +627,8 @@ def test_a_crash_while_setting_files_aside_loses_no_commit(
         return rename(path, target)
 
     with ThreadPoolExecutor(2) as pool:
-        folders = ProjectFolders(
-            files, tmp_path, workers_on(pool), SingleNode(), {}, SnapshotStores(files, tmp_path, InProcessChunkMaker())
+        folders = ReplicaFolders(
+            resources_on(pool, files, tmp_path), NoReplication(), MemoryCluster("a").replicator("a")
         )
         with monkeypatch.context() as patched, suppress(OSError):
             patched.setattr(Path, "replace", crashing)

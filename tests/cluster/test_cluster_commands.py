@@ -15,8 +15,8 @@ from typing import Any
 import httpx
 import pytest
 
-from sharelite.catalog.project_folders import WITHDRAWN_MARKER
 from sharelite.cluster.cluster_config import read_cluster_config
+from sharelite.replication.replica_folders import WITHDRAWN_MARKER
 from tests.support.cluster_workload import position
 from tests.support.command_line import error_of, output_of
 from tests.support.foreign_databases import SAMPLE, database_bytes

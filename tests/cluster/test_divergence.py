@@ -11,6 +11,7 @@ from click.testing import CliRunner
 
 from sharelite.__main__ import sharelite
 from sharelite.cluster.replica_vote import ReplicaVote, vote
+from sharelite.replication.joining import FetchIncarnations
 from tests.support.foreign_databases import SAMPLE, database_bytes
 from tests.support.import_export import import_file
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
@@ -160,7 +161,7 @@ def test_a_node_with_a_diverged_catalog_stops_and_fetches_it_at_the_next_start(
 ) -> None:  # K73
     project = cluster.project()
     ended: list[str] = []
-    cluster["c"].app.ended = ended.append
+    cluster["c"].app.on_fatal_error.append(ended.append)
     own = cluster.node("c").catalog.own
     assert own is not None
     catalog = PipelineInternals(own)
@@ -219,7 +220,7 @@ def test_members_know_nodes_that_are_not_registered(cluster: InProcessCluster) -
     wait_for((cluster.folder / lost / "member").exists)
     cluster.run(first, cluster.node(first).catalog.drop_node(lost))
     wait_for(lambda: lost not in cluster.node(other).catalog.nodes)
-    assert cluster.run(first, cluster.node(first).links.request(other, "incarnations", None, 10.0))[lost] == 1
+    assert cluster.run(first, cluster.node(first).links.request(other, FetchIncarnations(), 10.0))[lost] == 1
 
 
 def test_a_leadership_transfer_returns_the_new_leader(cluster: InProcessCluster) -> None:  # K66

@@ -14,6 +14,7 @@ from click.testing import CliRunner
 from sharelite.__main__ import sharelite
 from sharelite.config import BackupPolicy
 from sharelite.replication.catch_up import PAGE_BYTES
+from sharelite.replication.file_copies import FetchLog
 from sharelite.storage.folder_store import open_backup
 from tests.support.backup_stores import wait_for_backup
 from tests.support.import_export import import_file
@@ -67,7 +68,7 @@ def test_a_node_killed_during_a_repair_never_serves_a_partial_project(
     texts(cluster, node, project, "?level=strict")
     trim(cluster, *"abc")
     corrupt(cluster, node, project, log=True)
-    with hold_back(cluster, "log", lambda content: content[0] == project and content[1] >= 3 * pages) as waits:
+    with hold_back(cluster, FetchLog, lambda each: each.project == project and each.after >= 3 * pages) as waits:
         write(cluster, "a", project, "last", row="r4", counter=4)
         assert waits.wait(60)
         wait_for(lambda: (folder / node / "projects" / project / "log.db").exists() == (pages > 0))

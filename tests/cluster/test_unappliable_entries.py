@@ -183,5 +183,5 @@ def record_exits(cluster: InProcessCluster) -> list[str]:
     """Records the reasons with which nodes exit from now on."""
     reasons: list[str] = []
     for node in "abc":
-        cluster[node].app.ended = reasons.append
+        cluster[node].app.on_fatal_error.append(reasons.append)
     return reasons

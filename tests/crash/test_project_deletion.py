@@ -16,13 +16,13 @@ from typing import Any
 import pytest
 
 from sharelite.catalog.catalog import Catalog
-from sharelite.cluster.single_node import SingleNode
 from sharelite.errors import AlreadyExists, ShareliteError
 from sharelite.model import Edit, Mutation
+from sharelite.replication.single_server import SingleServer
 from sharelite.storage.files import Files
 from sharelite.storage.snapshots.snapshot_store import SnapshotStores
 from tests.support.faulty_disk import FaultyFiles, Steps
-from tests.support.in_process_workers import InProcessChunkMaker, workers_on
+from tests.support.in_process_workers import resources_on
 from tests.support.write_pipelines import SCENE, insert
 
 Scenario = Callable[[Catalog, SnapshotStores], Awaitable[Any]]
@@ -42,11 +42,11 @@ def run(folder: Path, scenario: Scenario, custom_files: Files | None = None) -> 
     async def main() -> Any:
         pool = ThreadPoolExecutor(4)
         files = custom_files or Files()
-        snapshot_stores = SnapshotStores(files, folder, InProcessChunkMaker())
-        catalog = Catalog(files, folder, workers_on(pool), SingleNode(), {}, snapshot_stores)
-        await catalog.start()
+        server = SingleServer(resources_on(pool, files, folder))
+        catalog = server.catalog
+        await server.start()
         try:
-            return await scenario(catalog, snapshot_stores)
+            return await scenario(catalog, catalog.snapshot_stores)
         finally:
             await catalog.close()
             pool.shutdown()

@@ -4,16 +4,21 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from concurrent.futures import Executor
+from concurrent.futures import Executor, ThreadPoolExecutor
 from functools import partial
+from pathlib import Path
 from typing import Any
 
+from sharelite.catalog.project_folders import NodeResources
+from sharelite.config import Limits
 from sharelite.project.query_process import Function, Queries, Source
 from sharelite.project.worker_pool import MAX_BATCHES, Workers
 from sharelite.sql.reads import OnRows
+from sharelite.storage.files import Files
 from sharelite.storage.snapshots.chunk_store import ChunkStore
 from sharelite.storage.snapshots.chunk_worker import Unfinished
 from sharelite.storage.snapshots.chunking import ChunkResult, ChunkTask, make_chunks
+from sharelite.storage.snapshots.snapshot_store import SnapshotStores
 from sharelite.storage.snapshots.wal_overlay import WalOverlay
 from sharelite.worker_process import CANCEL, CONTINUE, Request
 
@@ -71,3 +76,9 @@ class QueryThreads:
 
     async def close_connections(self, data: str) -> None:
         await asyncio.get_running_loop().run_in_executor(self._pool, self._queries.close_connections, None, data)
+
+
+def resources_on(pool: ThreadPoolExecutor, files: Files, data: Path, limits: Limits | None = None) -> NodeResources:
+    """The resources of a server without child processes for snapshots."""
+    stores = SnapshotStores(files, data, InProcessChunkMaker())
+    return NodeResources(files, data, workers_on(pool), {}, stores, limits or Limits())

@@ -29,14 +29,13 @@ from typing import Any, NamedTuple
 import apsw
 
 from sharelite.catalog.catalog import Catalog
-from sharelite.cluster.single_node import SingleNode
 from sharelite.errors import ShareliteError
 from sharelite.model import Base
+from sharelite.replication.single_server import SingleServer
 from sharelite.schema.contract import Contract
 from sharelite.storage.checksums import VFS
 from sharelite.storage.files import Files
-from sharelite.storage.snapshots.snapshot_store import SnapshotStores
-from tests.support.in_process_workers import InProcessChunkMaker, workers_on
+from tests.support.in_process_workers import resources_on
 from tests.support.pipeline_internals import PipelineInternals
 
 PROJECT = "a" * 32
@@ -119,11 +118,10 @@ def failing_files(step: StepCounter) -> Files:
 
 async def with_catalog(data: Path, files: Files, scenario: Callable[[Catalog], Any]) -> Any:
     pool = ThreadPoolExecutor(4)
-    catalog = Catalog(
-        files, data, workers_on(pool), SingleNode(), {}, SnapshotStores(files, data, InProcessChunkMaker())
-    )
+    server = SingleServer(resources_on(pool, files, data))
+    catalog = server.catalog
     try:
-        await catalog.start()
+        await server.start()
         return await scenario(catalog)
     finally:
         await catalog.close()

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
+from sharelite.cluster.node_links import MessageT
 from sharelite.project.project import Project
 from sharelite.replication.divergence import Divergence
 from tests.support.in_process_cluster import InProcessCluster
@@ -90,8 +91,10 @@ def take_offline(cluster: InProcessCluster, node: str) -> None:
 
 
 @contextmanager
-def hold_back(cluster: InProcessCluster, name: str, which: Callable[[Any], bool]) -> Iterator[threading.Event]:
-    """Answer requests of this name between nodes only after the block, if `which` is true for their content. The event
+def hold_back(
+    cluster: InProcessCluster, message_type: type[MessageT], which: Callable[[MessageT], bool]
+) -> Iterator[threading.Event]:
+    """Answer requests of this type between nodes only after the block, if `which` is true for them. The event
     is set when the first one waits."""
     waits = threading.Event()
     released = threading.Event()
@@ -107,7 +110,8 @@ def hold_back(cluster: InProcessCluster, name: str, which: Callable[[Any], bool]
 
     for node in cluster.serving:
         links = cluster.node(node).links
-        links.handle(name, slow(links._handlers[name]))
+        _, handler = links._handlers[message_type.__name__]
+        links.handle(message_type, slow(handler))
     try:
         yield waits
     finally:

@@ -2,36 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Literal
-
-from msgspec import UNSET, Struct, UnsetType, convert
+from msgspec import UNSET, Struct, UnsetType
 
 from ...errors import BadRequest
+from ...replication.node import ClusterStatus
 from ...service.permissions import ServerAction
 from .api_route import RouteCall, RouteList
 
 routes = RouteList()
-
-
-class ClusterMember(Struct):
-    """`behind`: log entries that the node has not received yet."""
-
-    node: str
-    role: Literal["leader", "follower"]
-    connected: bool
-    behind: int | None
-    url: str | None
-
-
-class ClusterStatus(Struct):
-    """`node`: the node that answers; `problems`: what keeps that node from being ready."""
-
-    cluster: str
-    node: str
-    leader: str | None
-    term: int
-    nodes: list[ClusterMember]
-    problems: list[str]
 
 
 class ClusterChange(Struct, forbid_unknown_fields=True):
@@ -44,7 +22,7 @@ class ClusterChange(Struct, forbid_unknown_fields=True):
 @routes.get("/v1/cluster", ServerAction.VIEW_CLUSTER)
 async def get_cluster(call: RouteCall) -> ClusterStatus:
     """Get the state of the cluster."""
-    return convert(await call.operator.cluster_status(), ClusterStatus)
+    return await call.operator.cluster_status()
 
 
 @routes.post("/v1/cluster", ServerAction.MANAGE_CLUSTER)

@@ -12,21 +12,19 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
-import msgspec
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from ...auth import Identity
 from ...cluster.forwarding import WrongNode
 from ...errors import ShareliteError, TooLarge
-from ...replication.forwarded_requests import forward_to_leader
+from ...replication.forwarded_requests import ForwardedRequest, ForwardedResponse, forward_to_leader
 from . import error_responses, request_body
 from .backend import IDENTITY, Backend
 
 if TYPE_CHECKING:
-    from ...replication.cluster_node import ClusterNode
+    from ...replication.node import Node
 
 SAFE_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
 #: Request headers that routes use.
@@ -51,14 +49,10 @@ class LeaderProxy:
         server: Backend | None = getattr(scope["app"].state, "backend", None) if scope["type"] == "http" else None
         path = scope["path"].removeprefix(scope.get("root_path", "")) if server is not None else ""
         # All import requests are for the leader, because the uploads are there.
-        if (
-            server is None
-            or server.node is None
-            or (scope["method"] in SAFE_METHODS and not path.startswith("/v1/imports"))
-        ):
+        if server is None or (scope["method"] in SAFE_METHODS and not path.startswith("/v1/imports")):
             await self._app(scope, receive, send)
             return
-        leading = server.node.cluster.leading
+        leading = server.node.leading
         if IDENTITY in scope and not leading:
             raise WrongNode
         response: ASGIApp = self._app
@@ -74,7 +68,7 @@ class LeaderProxy:
         await response(scope, receive, send)
 
 
-async def _forward(request: Request, path: str, server: Backend, node: ClusterNode) -> Response:
+async def _forward(request: Request, path: str, server: Backend, node: Node) -> Response:
     """The response of the leader. If the body is too large to forward, the client is redirected there (RFC 9110 section
     15.4.8). Raises HttpError if the body arrives too slowly."""
     identity = await server.identity(request)
@@ -86,40 +80,37 @@ async def _forward(request: Request, path: str, server: Backend, node: ClusterNo
         query = f"?{request.url.query}" if request.url.query else ""
         return RedirectResponse(f"{node.leader_url()}{request.url.path}{query}", 307)
     headers = [(name, value) for name, value in request.scope["headers"] if name in FORWARDED_HEADERS]
-    index, status, response_headers, content = await forward_to_leader(
-        node, identity, request.method, path, body, request.scope["query_string"], headers
-    )
-    if status < 400:
-        await node.wait_until_visible(path.split("/")[3] if path.startswith("/v1/projects/") else "", index)
-    response = Response(content, status)
-    response.raw_headers = response_headers
+    answer = await forward_to_leader(node, identity, request.method, path, body, request.scope["query_string"], headers)
+    if answer.status < 400:
+        await node.wait_until_visible(path.split("/")[3] if path.startswith("/v1/projects/") else "", answer.index)
+    response = Response(answer.body, answer.status)
+    response.raw_headers = answer.headers
     return response
 
 
 def forwarded_request_handler(
     app: ASGIApp, state: Any, delivered: Callable[[], int]
-) -> Callable[[str, Any], Awaitable[Any]]:
-    """The leader's handler for forwarded requests. Returns `[index, status, headers, body]`."""
+) -> Callable[[str, ForwardedRequest], Awaitable[ForwardedResponse]]:
+    """The leader's handler for forwarded requests."""
 
-    async def handle(node: str, content: Any) -> Any:
-        method, path, query, headers, body, identity = content
+    async def handle(node: str, request: ForwardedRequest) -> ForwardedResponse:
         scope: dict[str, Any] = {
             "type": "http",
             "asgi": {"version": "3.0"},
             "http_version": "1.1",
-            "method": method,
+            "method": request.method,
             "scheme": "http",
-            "path": path,
-            "raw_path": path.encode(),
+            "path": request.path,
+            "raw_path": request.path.encode(),
             "root_path": "",
-            "query_string": query,
-            "headers": [(name, value) for name, value in headers] + [(b"content-length", b"%d" % len(body))],
+            "query_string": request.query,
+            "headers": [*request.headers, (b"content-length", b"%d" % len(request.body))],
             "client": (node, 0),
             "server": None,
             "app": state,
-            IDENTITY: msgspec.convert(identity, Identity),
+            IDENTITY: request.identity,
         }
-        received: list[Message] = [{"type": "http.request", "body": body, "more_body": False}]
+        received: list[Message] = [{"type": "http.request", "body": request.body, "more_body": False}]
         sent: list[Message] = []
 
         async def receive() -> Message:
@@ -136,7 +127,7 @@ def forwarded_request_handler(
             sent.clear()
             await error_responses.to_response(scope, problem)(scope, receive, send)
         start, *parts = sent
-        response_headers = [[name, value] for name, value in start["headers"]]
-        return [delivered(), start["status"], response_headers, b"".join([part["body"] for part in parts])]
+        body = b"".join([part["body"] for part in parts])
+        return ForwardedResponse(delivered(), start["status"], list(start["headers"]), body)
 
     return handle

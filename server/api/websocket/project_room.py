@@ -42,9 +42,7 @@ class ForeignClient(ShareliteError):
 class ProjectRoom:
     """The clients connected to one project, and the schedule on which they are served."""
 
-    def __init__(
-        self, project: Project, metrics: Metrics, limits: Limits, forwarder: PresenceForwarder | None = None
-    ) -> None:
+    def __init__(self, project: Project, metrics: Metrics, limits: Limits, forwarder: PresenceForwarder) -> None:
         self.project = project
         self.presence = PresenceFeed(limits, forwarder)
         self.connections: set[LiveConnection] = set()

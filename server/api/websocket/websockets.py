@@ -32,7 +32,7 @@ class WebSockets:
 
     def __init__(self, services: Services, settings: Settings) -> None:
         self._rooms: dict[str, ProjectRoom] = {}
-        self._relay = None if services.node is None else PresenceRelay(services.node.links, self._rooms)
+        self._relay = PresenceRelay(services.node.links, self._rooms)
         self.services = services
         self.settings = settings
         self.metrics = services.metrics
@@ -70,7 +70,7 @@ class WebSockets:
             self._close_room(room)  # its clients were disconnected when the project stopped, but have not left yet
             room = None
         if room is None:
-            forwarder = None if self._relay is None else self._relay.forwarder(project.id)
+            forwarder = self._relay.forwarder(project.id)
             room = self._rooms[project.id] = ProjectRoom(project, self.metrics, limits, forwarder)
             self.metrics.connected_projects.inc()
         if self._clients.get(client, 0) >= limits.sockets_per_user or len(room.connections) >= limits.sockets:

@@ -15,14 +15,13 @@ from hypothesis import strategies as st
 
 from sharelite.catalog.catalog import Catalog
 from sharelite.catalog.project_folders import RESTORE_FOLDER
-from sharelite.cluster.single_node import SingleNode
 from sharelite.errors import AlreadyExists, NotFound, Rejected
 from sharelite.model import Edit, Mutation, Operation
 from sharelite.names import folded, valid_contract_name, valid_project_name
+from sharelite.replication.single_server import SingleServer
 from sharelite.schema.contract import Contract
 from sharelite.storage.files import Files
-from sharelite.storage.snapshots.snapshot_store import SnapshotStores
-from tests.support.in_process_workers import InProcessChunkMaker, workers_on
+from tests.support.in_process_workers import resources_on
 from tests.support.write_pipelines import SCENE, insert
 from tests.unit.project.test_reused_names import SWAP
 
@@ -31,15 +30,9 @@ def run(folder: Path, scenario: Callable[[Catalog], Awaitable[Any]], files: File
     async def main() -> Any:
         pool = ThreadPoolExecutor(4)
         custom_files = files or Files()
-        catalog = Catalog(
-            custom_files,
-            folder,
-            workers_on(pool),
-            SingleNode(),
-            {},
-            SnapshotStores(custom_files, folder, InProcessChunkMaker()),
-        )
-        await catalog.start()
+        server = SingleServer(resources_on(pool, custom_files, folder))
+        catalog = server.catalog
+        await server.start()
         try:
             return await scenario(catalog)
         finally:

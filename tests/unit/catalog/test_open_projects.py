@@ -18,14 +18,13 @@ import apsw
 import pytest
 
 from sharelite.catalog.catalog import Catalog
-from sharelite.cluster.single_node import SingleNode
 from sharelite.config import Limits
 from sharelite.errors import DiskFull, MutationOutcomeUnknown, NotFound, ShareliteError, Unavailable
 from sharelite.model import Edit, Mutation, MutationId, Outcome
+from sharelite.replication.single_server import SingleServer
 from sharelite.storage.files import Files
-from sharelite.storage.snapshots.snapshot_store import SnapshotStores
 from tests.support.faulty_disk import FaultyFiles, Steps
-from tests.support.in_process_workers import InProcessChunkMaker, workers_on
+from tests.support.in_process_workers import resources_on
 from tests.support.recording_disk import Disk, Step, files_after_power_loss, write_files
 from tests.support.write_pipelines import SCENE
 from tests.support.write_pipelines import put as upsert
@@ -41,16 +40,9 @@ def run(folder: Path, scenario: Callable[[Catalog], Awaitable[Any]], limits: Lim
         asyncio.get_running_loop().set_exception_handler(lambda loop, context: None)
         with ThreadPoolExecutor(4) as pool:
             custom_files = files or Files()
-            catalog = Catalog(
-                custom_files,
-                folder,
-                workers_on(pool),
-                SingleNode(),
-                {},
-                SnapshotStores(custom_files, folder, InProcessChunkMaker()),
-                limits=limits,
-            )
-            await catalog.start()
+            server = SingleServer(resources_on(pool, custom_files, folder, limits))
+            catalog = server.catalog
+            await server.start()
             try:
                 return await asyncio.wait_for(scenario(catalog), 60)
             finally:

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from sharelite.cluster import mutation_codec
-from sharelite.cluster.forwarding import Forwarding
+from sharelite.cluster.forwarding import Forwarding, SubmitMutation
 from sharelite.cluster.node_links import NodeLinks
 from sharelite.cluster.raft_port import RaftRole
 from sharelite.errors import BadRequest, MutationOutcomeUnknown, Quarantined
@@ -40,7 +40,7 @@ def forward(mutation: Mutation, leader: Leader) -> Outcome:
         b = NodeLinks(bytes(32), "cluster", "b")
         attempts = 0
 
-        async def mutate(node: str, content: Any) -> bytes:
+        async def mutate(node: str, request: SubmitMutation) -> bytes:
             nonlocal attempts
             attempts += 1
             if attempts == 1:
@@ -49,7 +49,7 @@ def forward(mutation: Mutation, leader: Leader) -> Outcome:
 
         follower: Any = SimpleNamespace(leading=False, role=RaftRole(False, 1, "b"))
         forwarding = Forwarding(follower, a, lambda id: pytest.fail("a follower must not run mutations"))
-        b.handle("mutate", mutate)
+        b.handle(SubmitMutation, mutate)
         port = free_port()
         await b.listen(f"127.0.0.1:{port}")
         a.connect({"b": f"127.0.0.1:{port}"})

@@ -16,12 +16,25 @@ from websockets.exceptions import ConnectionClosed
 
 from sharelite.cluster import mutation_codec, node_links
 from sharelite.cluster.node_links import MAX_FRAME, NodeLinks, RemoteError, Unreachable
+from sharelite.cluster.node_messages import NodeMessage
 from sharelite.errors import BadRequest, TooLarge, Unavailable
 from sharelite.model import Edit, Mutation, MutationId, Operation, Outcome, Rejection, Sql, Statement, ValidationError
 from tests.support.free_ports import free_port
 
 KEY = bytes(32)
 OTHER = bytes([1]) * 32
+
+
+class Echo(NodeMessage[tuple[str, Any]], frozen=True):
+    content: Any
+
+
+class Slow(NodeMessage[Any], frozen=True):
+    content: Any
+
+
+class Count(NodeMessage[int], frozen=True):
+    start: int = 0
 
 
 def run_linked(scenario: Callable[[NodeLinks, NodeLinks], Awaitable[None]]) -> None:
@@ -40,37 +53,53 @@ def run_linked(scenario: Callable[[NodeLinks, NodeLinks], Awaitable[None]]) -> N
     asyncio.run(run())
 
 
-async def _echo(node: str, content: Any) -> Any:
-    return [node, content]
+async def _echo(node: str, request: Echo) -> tuple[str, Any]:
+    return node, request.content
 
 
-async def _reject(node: str, content: Any) -> Any:
+async def _reject(node: str, request: Count) -> Any:
     raise Unavailable("not now", 3.0)
 
 
-async def _forever(node: str, content: Any) -> Any:
+async def _forever(node: str, request: Count) -> Any:
     await asyncio.Event().wait()
 
 
 def test_a_request_returns_a_response_or_an_error() -> None:  # K57
     async def scenario(a: NodeLinks, b: NodeLinks) -> None:
-        b.handle("echo", _echo)
-        b.handle("reject", _reject)
-        assert await a.request("b", "echo", {"x": [b"1", None, 2.5]}) == ["a", {"x": [b"1", None, 2.5]}]
+        b.handle(Echo, _echo)
+        b.handle(Count, _reject)
+        assert await a.request("b", Echo({"x": [b"1", None, 2.5]})) == ("a", {"x": [b"1", None, 2.5]})
         with pytest.raises(RemoteError, match="not now") as problem:
-            await a.request("b", "reject", None)
+            await a.request("b", Count())
         assert (problem.value.code, problem.value.retry_after) == ("unavailable", 3.0)
+
+    run_linked(scenario)
+
+
+def test_a_request_or_an_answer_of_the_wrong_type_fails_without_closing_the_link() -> None:  # K57
+    async def scenario(a: NodeLinks, b: NodeLinks) -> None:
+        async def count(node: str, request: Count) -> object:
+            return request.start or "none"
+
+        text: Any = "one"
+        b.handle(Count, count)
+        with pytest.raises(RemoteError, match="invalid answer to Count: Expected `int`"):
+            await a.request("b", Count())
+        with pytest.raises(RemoteError, match="internal error"):
+            await a.request("b", Count(text))
+        assert await a.request("b", Count(1)) == 1
 
     run_linked(scenario)
 
 
 def test_the_error_of_a_failed_request_tells_whether_it_may_have_arrived() -> None:  # K57
     async def scenario(a: NodeLinks, b: NodeLinks) -> None:
-        b.handle("forever", _forever)
+        b.handle(Count, _forever)
         with pytest.raises(Unreachable) as unknown:
-            await a.request("z", "echo", None)
+            await a.request("z", Echo(None))
         assert not unknown.value.was_sent
-        pending = asyncio.create_task(a.request("b", "forever", None))
+        pending = asyncio.create_task(a.request("b", Count()))
         while not a.reachable():
             await asyncio.sleep(0)
         await asyncio.sleep(0)
@@ -87,7 +116,7 @@ def test_a_request_to_a_removed_node_fails_at_once() -> None:  # K57
         await b.close()
         while a.reachable():
             await asyncio.sleep(0)
-        pending = asyncio.create_task(a.request("b", "echo", 1, 600))
+        pending = asyncio.create_task(a.request("b", Echo(1), 600))
         await asyncio.sleep(0)
         a.abandon("b")
         with pytest.raises(Unreachable) as lost:
@@ -99,24 +128,24 @@ def test_a_request_to_a_removed_node_fails_at_once() -> None:  # K57
 
 def test_requests_wait_for_a_link_and_arrive_in_order() -> None:  # K57
     async def scenario(a: NodeLinks, b: NodeLinks) -> None:
-        b.handle("echo", _echo)
+        b.handle(Echo, _echo)
         assert not a.reachable()
-        answers = await asyncio.gather(*[a.request("b", "echo", number) for number in range(50)])
-        assert answers == [["a", number] for number in range(50)]
+        answers = await asyncio.gather(*[a.request("b", Echo(number)) for number in range(50)])
+        assert answers == [("a", number) for number in range(50)]
 
     run_linked(scenario)
 
 
 def test_a_link_reconnects_automatically() -> None:  # K57
     async def scenario(a: NodeLinks, b: NodeLinks) -> None:
-        b.handle("echo", _echo)
-        await a.request("b", "echo", 1)
+        b.handle(Echo, _echo)
+        await a.request("b", Echo(1))
         assert b._server is not None
         port = b._server.sockets[0].getsockname()[1]
         b._server.close()
         await b._server.wait_closed()
         await b.listen(f"127.0.0.1:{port}")
-        assert await a.request("b", "echo", 2, 20) == ["a", 2]
+        assert await a.request("b", Echo(2), 20) == ("a", 2)
 
     run_linked(scenario)
 
@@ -183,21 +212,21 @@ def test_the_largest_mutation_fits_into_a_frame() -> None:  # K57
 
 def test_a_message_that_is_too_large_does_not_affect_other_requests() -> None:  # K57
     async def scenario(a: NodeLinks, b: NodeLinks) -> None:
-        async def late(node: str, content: Any) -> Any:
+        async def late(node: str, request: Slow) -> Any:
             await arrived.wait()
-            return content
+            return request.content
 
-        async def much(node: str, content: Any) -> bytes:
+        async def much(node: str, request: Count) -> bytes:
             return bytes(MAX_FRAME)
 
         arrived = asyncio.Event()
-        b.handle("late", late)
-        b.handle("much", much)
-        other = asyncio.create_task(a.request("b", "late", "of another client"))
+        b.handle(Slow, late)
+        b.handle(Count, much)
+        other = asyncio.create_task(a.request("b", Slow("of another client")))
         with pytest.raises(TooLarge, match="message to another node"):
-            await a.request("b", "late", bytes(MAX_FRAME))
+            await a.request("b", Slow(bytes(MAX_FRAME)))
         with pytest.raises(RemoteError, match="message to another node"):
-            await a.request("b", "much", None)
+            await a.request("b", Count())
         arrived.set()
         assert await other == "of another client"
 
@@ -233,16 +262,16 @@ def test_a_node_outside_the_cluster_is_logged_once_on_both_sides(
 
 def test_a_node_can_restart_at_another_address() -> None:  # K285
     async def scenario(a: NodeLinks, b: NodeLinks) -> None:
-        b.handle("echo", _echo)
-        await a.request("b", "echo", 1)
+        b.handle(Echo, _echo)
+        await a.request("b", Echo(1))
         await b.close()
         again = NodeLinks(KEY, "cluster", "b")
         port = free_port()
-        again.handle("echo", _echo)
+        again.handle(Echo, _echo)
         try:
             await again.listen(f"127.0.0.1:{port}")
             a.connect({"b": f"127.0.0.1:{port}"})
-            assert await a.request("b", "echo", 2) == ["a", 2]
+            assert await a.request("b", Echo(2)) == ("a", 2)
         finally:
             await again.close()
 
@@ -250,15 +279,15 @@ def test_a_node_can_restart_at_another_address() -> None:  # K285
 
 
 def test_the_response_timeout_exceeds_the_connection_timeout() -> None:  # K280
-    async def slow(node: str, content: Any) -> Any:
+    async def slow(node: str, request: Slow) -> Any:
         await asyncio.sleep(1.0)
-        return content
+        return request.content
 
     async def scenario(here: NodeLinks, there: NodeLinks) -> None:
-        there.handle("slow", slow)
-        await here.request("b", "slow", 1)  # Returns once the link is up.
-        assert await here.request("b", "slow", 2, seconds=0.5, answer_seconds=20.0) == 2
+        there.handle(Slow, slow)
+        await here.request("b", Slow(1))  # Returns once the link is up.
+        assert await here.request("b", Slow(2), seconds=0.5, answer_seconds=20.0) == 2
         with pytest.raises(Unreachable):
-            await here.request("b", "slow", 3, seconds=0.5)
+            await here.request("b", Slow(3), seconds=0.5)
 
     run_linked(scenario)

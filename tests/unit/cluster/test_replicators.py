@@ -71,7 +71,7 @@ class Nodes:
             pipeline = open_pipeline(files, SingleNode(), {}, EPOCH)
         else:
             pipeline = open_pipeline(files, self.nodes[name], {}, EPOCH, self.nodes[name].apply_queue(PROJECT))
-            self.nodes[name].apply_queue(PROJECT).wake = lambda: None
+            self.nodes[name].apply_queue(PROJECT).subscribe(lambda: None)
             pipeline.catch_up()
         if pipeline.position.version == 0:
             commit_first_version(pipeline, Contract.parse(SCENE), "ann")

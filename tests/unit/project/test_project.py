@@ -19,6 +19,7 @@ from sharelite.errors import CursorGone, MutationOutcomeUnknown, Rejected, Unava
 from sharelite.model import Outcome, Statement
 from sharelite.pipeline.interfaces import Replicator
 from sharelite.project import project_sql
+from sharelite.project.no_replication import NoReplication
 from sharelite.project.project import Project
 from sharelite.schema.contract import Contract
 from sharelite.schema.contract_inference import empty_contract
@@ -37,7 +38,9 @@ async def open_project(
     pool = ThreadPoolExecutor(4)
     files = databases(folder)
     pipeline = new_pipeline(folder, contract, files=files, replicator=replicator)
-    project = Project(pipeline, files, workers_on(pool), Contract.parse(contract), publisher(pipeline, files, folder))
+    project = Project(
+        pipeline, files, workers_on(pool), Contract.parse(contract), publisher(pipeline, files, folder), NoReplication()
+    )
     try:
         yield project, Client(pipeline)
     finally:

@@ -22,6 +22,7 @@ from sharelite.cluster.single_node import SingleNode
 from sharelite.errors import Rejected
 from sharelite.model import Key, Statement
 from sharelite.project import project_sql
+from sharelite.project.no_replication import NoReplication
 from sharelite.project.open_pipeline import open_pipeline
 from sharelite.project.project import Project
 from sharelite.project.project_search import SearchQuery, find
@@ -30,6 +31,7 @@ from sharelite.schema.contract import Contract
 from sharelite.schema.tokenizer import BLOCK_BYTES, register_tokenizer
 from sharelite.sync.changed_rows import changed_keys
 from tests.support.in_process_workers import workers_on
+from tests.support.pipeline_internals import PipelineInternals
 from tests.support.write_pipelines import EPOCH, Client, databases, delete, new_pipeline, publisher, put
 
 TEXT = {"type": "string"}
@@ -73,7 +75,7 @@ async def open_project(folder: Path, contract: Contract) -> AsyncIterator[tuple[
         new_pipeline(folder, contract.document, files=files) if new else open_pipeline(files, SingleNode(), {}, EPOCH)
     )
     pipeline.set_contract(contract)
-    project = Project(pipeline, files, workers_on(pool), contract, publisher(pipeline, files, folder))
+    project = Project(pipeline, files, workers_on(pool), contract, publisher(pipeline, files, folder), NoReplication())
     try:
         yield project, Client(pipeline, token_hex(16))
     finally:
@@ -273,7 +275,10 @@ def test_indexes_of_damaged_rows_are_deleted(tmp_path: Path) -> None:  # T1
             other.execute("UPDATE tree SET rank='elm'")
             other.close()
             assert (await find(project, SearchQuery("elm"))).rows
-            await project.rebuild("a row is not what was written")
+            async with project.exclusive():
+                await project.run_exclusive(
+                    partial(PipelineInternals(project).pipeline.rebuild, "a row is not what was written")
+                )
             assert not (await find(project, SearchQuery("elm"))).rows
             assert (await find(project, SearchQuery("oak"))).rows
 

@@ -24,6 +24,7 @@ from sharelite.errors import Rejected, Unavailable
 from sharelite.model import Edit, Mutation, MutationId, Outcome
 from sharelite.pipeline.project_files import CHECKPOINT_PAGES, OVERDUE_PAGES
 from sharelite.pipeline.schema_change import schema_change
+from sharelite.project.no_replication import NoReplication
 from sharelite.project.project import Project
 from sharelite.project.worker_pool import Slots
 from sharelite.project.write_queue import WriteQueue
@@ -128,7 +129,12 @@ def run(
             pipeline = new_pipeline(folder, files=files, replicator=replicator)
             workers = workers_on(pool)
             project = Project(
-                pipeline, files, workers, Contract.parse(SCENE), publisher(pipeline, files, folder, chunk_maker)
+                pipeline,
+                files,
+                workers,
+                Contract.parse(SCENE),
+                publisher(pipeline, files, folder, chunk_maker),
+                NoReplication(),
             )
             try:
                 await asyncio.wait_for(scenario(project, Client(pipeline), files), 30)
@@ -179,7 +185,7 @@ def test_cancelling_the_caller_does_not_cancel_an_upgrade(tmp_path: Path) -> Non
 def queue_without_project() -> WriteQueue:
     missing: Any = None
     return WriteQueue(
-        missing, missing, missing, missing, missing, Reservation(ByteBudget("memory", 1, 1), ""), None, None
+        missing, missing, missing, missing, missing, Reservation(ByteBudget("memory", 1, 1), ""), NoReplication()
     )
 
 
@@ -438,7 +444,11 @@ def two_projects(folder: Path, replicator: Any, slots: int = 1) -> Iterator[tupl
             job.mkdir()
             files = _WatchedFiles(Files(), job, PROJECT)
             pipeline = new_pipeline(job, files=files, replicator=own)
-            projects.append(Project(pipeline, files, workers, Contract.parse(SCENE), publisher(pipeline, files, job)))
+            projects.append(
+                Project(
+                    pipeline, files, workers, Contract.parse(SCENE), publisher(pipeline, files, job), NoReplication()
+                )
+            )
             clients.append(Client(pipeline))
         yield projects, clients
 

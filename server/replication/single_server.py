@@ -1,0 +1,72 @@
+"""A standalone server: a node that always leads and has no links to others."""
+
+from __future__ import annotations
+
+from ..catalog.catalog import Catalog
+from ..catalog.project_folders import NodeResources
+from ..catalog.standalone_folders import StandaloneFolders
+from ..cluster.node_links import NodeLinks
+from ..cluster.node_messages import AnswerT, NodeMessage
+from ..errors import NotLeading, ShareliteError
+from ..metrics import Metrics
+from ..project.no_replication import NoReplication
+from .node import ClusterStatus
+from .peer_snapshots import PeerSnapshots
+
+
+class NotClustered(ShareliteError):
+    code = "not_found"
+    message = "this server does not belong to a cluster"
+
+
+class SingleServer(NoReplication):
+    """Implements Node (node.py)."""
+
+    shares_backup = False
+    visible_index = 0
+
+    def __init__(self, resources: NodeResources) -> None:
+        self._workers = resources.workers
+        self._folders = StandaloneFolders(resources, self)
+        self.catalog = Catalog(resources, self._folders, self)
+        self.links = NodeLinks(b"", "", "")  # never listens or connects
+        self.peer_snapshots = PeerSnapshots(self.links, resources.snapshot_stores, self.links.nodes)
+
+    async def start(self) -> None:
+        """Open the catalog, and complete the restores, creations and deletions that a crash interrupted."""
+        await self._workers.run_on_pipeline_thread(self._folders.finish_restores)
+        await self._workers.run_on_pipeline_thread(self._folders.find_lost_history)
+        await self.catalog.load(await self._workers.run_on_pipeline_thread(self._folders.open_catalog))
+        await self.catalog.lead()
+        for node in self.catalog.nodes:  # left over from a cluster that this server belonged to
+            await self.catalog.drop_node(node)
+
+    async def close(self) -> None:
+        await self.catalog.close()
+
+    async def ask_leader(self, request: NodeMessage[AnswerT], *, work_seconds: float = 0) -> AnswerT:
+        return await self.links.request(self.links.me, request)
+
+    def leader_url(self) -> str:
+        raise NotLeading
+
+    async def wait_for_index(self, project: str, index: int) -> None:
+        """A change is visible when it is acknowledged."""
+
+    async def wait_until_visible(self, project: str, index: int) -> None:
+        """A change is visible when it is acknowledged."""
+
+    def problems(self) -> list[str]:
+        return []
+
+    def update_metrics(self, metrics: Metrics) -> None:
+        """Nothing is replicated."""
+
+    async def status(self) -> ClusterStatus:
+        raise NotClustered
+
+    async def transfer(self, target: str | None) -> None:
+        raise NotClustered
+
+    async def remove(self, node: str) -> None:
+        raise NotClustered
