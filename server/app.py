@@ -185,14 +185,6 @@ class Sharelite(Starlette):
             app = added(app, *args, **kwargs)
         return app
 
-    def schedule(self, project: str, step: Callable[[], object]) -> None:
-        """Run a step of a request for this project when it is the project's turn (SPEC W280)."""
-        backend: Backend | None = self.state.backend
-        if backend is None:
-            step()
-        else:
-            backend.catalog.scheduler.run(project, step)
-
     def function(self, name: str, seconds: float = DEFAULT_TIMEOUT_SECONDS) -> Callable[[Function], Function]:
         """Register a server function before the start. `call` mutations run it inside the dry run.
 

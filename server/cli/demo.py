@@ -83,7 +83,7 @@ async def _serve(app: Sharelite, listener: socket.socket, ready: Callable[[], No
     """Open the data directory and load the demo data before the server accepts connections."""
     async with app.running():
         await create_demo_project(app.state.backend.catalog, packaged_operations())
-        server = HttpServer(uvicorn_config(app, app.schedule, lifespan="off"), ready, app.disconnect_clients)
+        server = HttpServer(uvicorn_config(app, lifespan="off"), ready, app.disconnect_clients)
         await server.serve(sockets=[listener])
 
 

@@ -6,7 +6,6 @@ Everything here protects the process before a request or message has been parsed
 from __future__ import annotations
 
 import asyncio
-import re
 import socket
 import threading
 import time
@@ -47,31 +46,18 @@ PIPELINED_BYTES = 4096
 UNREAD_SECONDS = 60.0
 #: Time for a client to read the remaining data after a websocket was closed.
 LINGER_SECONDS = 5.0
-#: Finds the project in the first line of a request.
-PROJECT = re.compile(rb"[A-Z]+ [^ ?]*?/v1/projects/([^/ ?]+)")
-MAX_PATH_LENGTH = 200
-#: Runs a step of a request for a project when it is the project's turn.
-Schedule = Callable[[str, Callable[[], object]], None]
-
-
-def run_now(project: str, step: Callable[[], object]) -> None:
-    """The `Schedule` of an application that does not divide its time between projects."""
-    step()
 
 
 class HttpProtocol(HttpToolsProtocol):
     """HTTP with limits for the size and duration of request heads, and for clients that do not read responses."""
 
-    def __init__(self, schedule: Schedule, limit: ConnectionLimit, **more: Any) -> None:
+    def __init__(self, limit: ConnectionLimit, **more: Any) -> None:
         super().__init__(**more)
         self._limit = limit
-        self._schedule = schedule
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         self._in_head = True
         self._head_bytes = 0
-        #: Data of a request that waits for its project's turn.
-        self._deferred = b""
         #: Bytes of the requests that have no complete response yet.
         self._received = 0
         self._head_timer: asyncio.TimerHandle | None = None
@@ -89,40 +75,8 @@ class HttpProtocol(HttpToolsProtocol):
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
-        """Parse a request about a project only when it is the project's turn, because parsing hundreds of them at once
-        would delay all others."""
         self._unset_keepalive_if_required()
         self._received += len(data)
-        if self._deferred:
-            self._deferred += data
-            self.transport.pause_reading()
-        elif self._in_head and not self._head_bytes and (project := PROJECT.match(data[:MAX_PATH_LENGTH])):
-            self._deferred = data
-            self._cancel(self._head_timer)  # its time does not run while it waits
-            self._schedule(project[1].decode("latin-1"), self._parse_deferred)
-        else:
-            self._parse(data)
-        if self._deferred:
-            self._limit.count_buffers(self.transport, self._buffered)
-
-    def _buffered(self) -> int:
-        """The memory of this connection that no `Reservation` counts. A response that waits may have unread rows."""
-        requests = min(self._received, 2 * FREE_BYTES) + PIPELINED_BYTES * len(self.pipeline)
-        return requests + self.transport.get_write_buffer_size() + (FREE_BYTES if self.flow.write_paused else 0)
-
-    def _parse_deferred(self) -> None:
-        data = self._deferred
-        self._deferred = b""
-        if data and not self.transport.is_closing():
-            self._unset_keepalive_if_required()  # the previous response may have ended while this request waited
-            self.transport.resume_reading()
-            self._parse(data)
-
-    def shutdown(self) -> None:
-        self._parse_deferred()  # a request that has arrived gets its answer
-        super().shutdown()
-
-    def _parse(self, data: bytes) -> None:
         while data and not self.transport.is_closing():
             available = LIMITS.header - self._head_bytes if self._in_head else len(data)
             piece = data[:available]
@@ -140,6 +94,11 @@ class HttpProtocol(HttpToolsProtocol):
                 self._reject("431 Request Header Fields Too Large", "too_large", "headers: at most 32 KiB")
         self._limit.count_buffers(self.transport, self._buffered)
 
+    def _buffered(self) -> int:
+        """The memory of this connection that no `Reservation` counts. A response that waits may have unread rows."""
+        requests = min(self._received, 2 * FREE_BYTES) + PIPELINED_BYTES * len(self.pipeline)
+        return requests + self.transport.get_write_buffer_size() + (FREE_BYTES if self.flow.write_paused else 0)
+
     def on_message_begin(self) -> None:
         super().on_message_begin()
         self._in_head = True
@@ -150,8 +109,6 @@ class HttpProtocol(HttpToolsProtocol):
         self._limit.set_busy(self.transport, True)
         self._cancel(self._head_timer)
         super().on_headers_complete()
-        if self.cycle is not None:
-            self.cycle.transport = ResponseTransport(self.transport, self.loop)  # type: ignore[assignment]
 
     def on_message_complete(self) -> None:
         super().on_message_complete()
@@ -164,7 +121,7 @@ class HttpProtocol(HttpToolsProtocol):
         forever."""
         self._limit.set_busy(self.transport, bool(self.pipeline))
         if not self.pipeline:
-            self._received = len(self._deferred)
+            self._received = 0
         super().on_response_complete()
         if not self._in_head:
             self._body_timer = self.loop.call_later(LINGER_SECONDS, self.transport.close)
@@ -221,36 +178,6 @@ class HttpProtocol(HttpToolsProtocol):
     def _cancel(self, timer: asyncio.TimerHandle | None) -> None:
         if timer is not None:
             timer.cancel()
-
-
-class ResponseTransport:
-    """Sends the head of a response together with the first part of its body: one system call and one packet less."""
-
-    def __init__(self, transport: asyncio.Transport, loop: asyncio.AbstractEventLoop) -> None:
-        self._transport = transport
-        self._loop = loop
-        self._head: bytes | None = None
-
-    def write(self, data: bytes) -> None:
-        if self._head is None:
-            self._head = data
-            self._loop.call_soon(self._flush)  # a streaming response may have no body yet
-        else:
-            head = self._head
-            self._head = b""
-            self._transport.write(head + data)
-
-    def _flush(self) -> None:
-        if self._head and not self._transport.is_closing():
-            self._transport.write(self._head)
-        self._head = b""
-
-    def is_closing(self) -> bool:
-        return self._transport.is_closing()
-
-    def close(self) -> None:
-        self._flush()
-        self._transport.close()
 
 
 class WebsocketProtocol(WebSocketsSansIOProtocol):
@@ -368,12 +295,12 @@ class HttpServer(uvicorn.Server):
         await super().shutdown(sockets)
 
 
-def uvicorn_config(app: ASGIApp, schedule: Schedule = run_now, **more: Any) -> uvicorn.Config:
-    """The uvicorn configuration of Sharelite. `schedule`: see `Sharelite.schedule`."""
+def uvicorn_config(app: ASGIApp, **more: Any) -> uvicorn.Config:
+    """The uvicorn configuration of Sharelite."""
     limit = ConnectionLimit(min(MAX_CONNECTIONS, system.open_file_limit() // 2), MAX_BUFFERED_BYTES)
     return uvicorn.Config(
         app,
-        http=partial(HttpProtocol, schedule, limit),  # type: ignore[arg-type]
+        http=partial(HttpProtocol, limit),  # type: ignore[arg-type]
         ws=partial(WebsocketProtocol, limit),  # type: ignore[arg-type]
         ws_max_size=LIMITS.frame,
         ws_per_message_deflate=False,

@@ -267,7 +267,7 @@ async def _serve(app: Sharelite, listener: socket.socket, ready: Callable[[], No
     Raises CommandFailed if a cluster node had to stop, because it cannot trust or write its files."""
     why: list[str] = []
     task = asyncio.current_task()
-    server = HttpServer(uvicorn_config(app, app.schedule, lifespan="off"), ready, app.disconnect_clients)
+    server = HttpServer(uvicorn_config(app, lifespan="off"), ready, app.disconnect_clients)
 
     def stop_server(reason: str) -> None:
         why.append(reason)
@@ -294,6 +294,8 @@ def bind_socket(host: str, port: int) -> socket.socket:
     listener = socket.socket(family, socket.SOCK_STREAM)
     try:
         system.set_address_reuse(listener)
+        # Connections inherit this. Otherwise the body of a response would wait for the confirmation of its head.
+        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         listener.bind((host, port))
     except OSError as problem:
         listener.close()

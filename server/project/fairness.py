@@ -30,6 +30,12 @@ class FairScheduler:
             self._scheduled = True
             asyncio.get_running_loop().call_soon(self._run_pass)
 
+    async def wait_for_turn(self, project: str) -> None:
+        """Continue the calling task as a step of a later pass."""
+        turn = asyncio.Event()
+        self.run(project, turn.set)
+        await turn.wait()
+
     def _run_pass(self) -> None:
         try:
             for _ in range(STEPS_PER_PASS):

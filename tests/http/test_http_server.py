@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+import socket
 from contextlib import closing, suppress
 from typing import Any
 
@@ -19,8 +19,16 @@ UPGRADE = (
 )
 
 
+def test_a_connection_sends_small_writes_at_once() -> None:
+    """The head and the body of a response are two writes. Unlike uvloop, asyncio does not set this option for us."""
+    with closing(bind_socket("127.0.0.1", 0)) as listener:
+        listener.listen()
+        with socket.create_connection(listener.getsockname()), listener.accept()[0] as accepted:
+            assert accepted.getsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY)
+
+
 def test_the_keep_alive_timeout_does_not_end_a_pipelined_request() -> None:
-    """The second request arrives before the first one is answered, and gets its turn after that."""
+    """The second request arrives before the first one is answered, and takes longer than the timeout."""
     asyncio.run(asyncio.wait_for(_send_two_requests(), 30))
 
 
@@ -36,17 +44,10 @@ async def _send_two_requests() -> None:
         await send({"type": "http.response.start", "status": 204, "headers": []})
         await send({"type": "http.response.body"})
 
-    def schedule(project: str, step: Callable[[], object]) -> None:
-        if project == "first":
-            step()
-        else:
-            second_waits.set()
-            asyncio.get_running_loop().call_later(0.1, step)
-
     async def disconnect_clients() -> None:
         pass
 
-    config = uvicorn_config(app, schedule, lifespan="off")
+    config = uvicorn_config(app, lifespan="off")
     config.timeout_keep_alive = 0.5  # type: ignore[assignment]
     server = HttpServer(config, ready.set, disconnect_clients)
     with closing(bind_socket("127.0.0.1", 0)) as listener:
@@ -56,6 +57,7 @@ async def _send_two_requests() -> None:
         for name in (b"first", b"second"):
             writer.write(REQUEST % name)
             await asyncio.sleep(0.1)
+        second_waits.set()
         for _ in range(2):
             assert (await reader.readuntil(b"\r\n\r\n")).startswith(b"HTTP/1.1 204 ")
         writer.close()

@@ -17,7 +17,7 @@ from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import ClientConnection, connect
 
 from sharelite.app import Sharelite, create_app
-from sharelite.cli.http_server import HttpServer, run_now, uvicorn_config
+from sharelite.cli.http_server import HttpServer, uvicorn_config
 from sharelite.cli.serve import bind_socket
 from sharelite.platforms import system
 
@@ -115,8 +115,7 @@ class ServerThread:
     async def _serve(self) -> None:
         self.loop = asyncio.get_running_loop()
         async with self.app.running():
-            schedule = getattr(self.app, "schedule", run_now)  # an application around Sharelite has none
-            config = uvicorn_config(self.app, schedule, lifespan="off")
+            config = uvicorn_config(self.app, lifespan="off")
             self._server = HttpServer(config, self._ready.set, self.app.disconnect_clients)
             await self._server.serve(sockets=[self._listener])
 

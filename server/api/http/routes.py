@@ -84,9 +84,12 @@ async def _sql(websocket: WebSocket) -> None:
 
 
 async def _running_backend(websocket: WebSocket) -> Backend | None:
-    """The running server. While it starts or stops, the websocket is closed and None returned."""
+    """The running server, once it is the project's turn. While it starts or stops, the websocket is closed and None
+    returned."""
     server: Backend | None = websocket.app.state.backend
-    if server is not None and not server.services.stopping:
-        return server
+    if server is not None:
+        await server.catalog.scheduler.wait_for_turn(websocket.path_params["project"])
+        if not server.services.stopping:
+            return server
     await websocket.close(TRY_LATER)
     return None
