@@ -105,6 +105,22 @@ def test_a_rejection_at_a_follower_names_the_statement_and_leaves_the_transactio
         assert ann.execute(ALL).fetchall() == [("a", "one")]
 
 
+def test_a_follower_reports_the_errors_of_a_transaction_like_the_leader(cluster: InProcessCluster) -> None:  # Q21
+    project = cluster.project()
+    answers = {}
+    for node in "ab":
+        with sql_socket(cluster[node], project) as ann:
+            ann.begin()
+            ann.send("sql", statements=["SELECT 1", "DELETE FROM nowhere"])
+            ann.send("rollback")
+            ann.send("commit", transaction="lost", id=[secrets.token_hex(16), 1])
+            answers[node] = [ann.receive() for _ in range(3)]
+    failed, _, lost = answers["b"]
+    assert failed == answers["a"][0]
+    assert (failed["error"]["errors"][0]["pointer"], failed["transaction"]) == ("/statements/1", "open")
+    assert (lost["error"]["code"], lost["version"]) == ("lease_expired", answers["a"][2]["version"])
+
+
 def test_prepared_statements_of_a_follower_run_in_its_transactions(cluster: InProcessCluster) -> None:  # Q16, Q21
     with connect_to(cluster, "c", cluster.project(), autocommit=False) as ann:
         for number in range(5):
