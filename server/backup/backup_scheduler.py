@@ -15,6 +15,7 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any
 
+import apsw
 from msgspec import Struct
 
 from ..catalog.catalog import Catalog
@@ -330,8 +331,21 @@ class BackupScheduler:
                 state.failures = 0
         except ShareliteError as problem:
             self._on_upload_failed(project, state, problem, loop.time())
+            if isinstance(problem, Damaged) and Path(problem.path).name == "log.db":
+                await self._report_damaged_log(project, problem)
         finally:
             del self._uploads[project]
+
+    async def _report_damaged_log(self, project: str, damage: Damaged) -> None:
+        """Have the log repaired, because no request may ever read the damaged entry."""
+        try:
+            if project != CATALOG_ID:
+                async with self._catalog.hold(project) as opened:
+                    opened.readers.handle_damage(damage)
+            elif self._catalog.own is not None:
+                self._catalog.own.readers.handle_damage(damage)
+        except (ShareliteError, apsw.Error) as problem:
+            logger.warning("project %s: its log cannot be repaired now: %s", project, problem)
 
     def _on_upload_failed(self, project: str, state: PendingBackup, problem: ShareliteError, now: float) -> None:
         if self._catalog.projects.get_any(project) is None and project != CATALOG_ID:

@@ -54,7 +54,7 @@ def unpack(content: bytes, segment: LogSegment, before: bytes) -> Iterator[LogRo
     """Read the records of a segment, verifying the digest chain from `before`. Raises Damaged."""
     expected = segment.first
     for row in _rows(content, segment.name):
-        if row.seq != expected or digests.chain(before, row.body) != row.digest:
+        if row.seq != expected or not follows(before, row):
             raise Damaged(segment.name, f"entry {expected} is damaged")
         before = row.digest
         expected = expected + 1
@@ -63,8 +63,14 @@ def unpack(content: bytes, segment: LogSegment, before: bytes) -> Iterator[LogRo
         raise Damaged(segment.name, f"does not end with entry {segment.last}")
 
 
+def follows(before: bytes, row: LogRow) -> bool:
+    """Whether a record continues the digest chain. The placeholder for a lost entry has no body to verify."""
+    return row.kind == "lost" or digests.chain(before, row.body) == row.digest
+
+
 def to_record(row: LogRow) -> LogRecord:
-    return LogRecord(row.seq, row.kind, row.version, row.body)  # type: ignore[arg-type]
+    body = row.digest if row.kind == "lost" else row.body
+    return LogRecord(row.seq, row.kind, row.version, body)  # type: ignore[arg-type]
 
 
 def _rows(content: bytes, name: str) -> Iterator[LogRow]:

@@ -30,7 +30,7 @@ from ..sync import digests
 from ..sync.apply_changes import POSITION, DatabaseWriter, Mismatch
 from ..sync.log_entry import LogRecord
 from ..sync.log_recovery import catch_up_with_log, decode_base
-from ..sync.project_log import ProjectLog
+from ..sync.project_log import ProjectLog, last_lost_entry
 from ..sync.stored_tables import read_tables
 from .backup_layout import (
     PROJECTS,
@@ -189,6 +189,9 @@ class Restorer:
                 raise Unrestorable(
                     f"project {name!r} has no version {point.version} in the backup; the newest is {version}"
                 )
+            with closing(databases.log_reader()) as reader:
+                if last_lost_entry(reader):
+                    databases.mark_history_lost()
             snapshot, unreadable = self._restore_rows(databases, log, snapshots)
             apply = self._apply_log(databases, log)
             if not snapshot and apply.position.seq:

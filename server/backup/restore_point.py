@@ -29,6 +29,13 @@ def records_up_to(rows: Iterable[LogRow], point: RestorePoint) -> Iterator[LogRe
         pending.append(to_record(row))
         if row.version is None:
             continue
+        if row.kind == "lost":  # its time is unknown, so the next entry decides
+            if point.at is None:
+                yield from pending
+                pending = []
+                if point.version is not None and row.version >= point.version:
+                    return
+            continue
         count = part_count(row.body) if row.kind == "part" else 1
         dropped = pending[:-count]
         entry = pending[-count:]

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
@@ -19,19 +20,22 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from ..catalog.project_folders import COMPLETE_MARKER
+from ..catalog.project_folders import CATALOG_ID, COMPLETE_MARKER
 from ..config import BackupPolicy
-from ..errors import Damaged, ShareliteError
+from ..errors import Damaged, ShareliteError, is_damage
 from ..model import Base
 from ..platforms import system
+from ..storage.checksums import PAGE_SIZE
 from ..storage.files import Files
 from ..storage.object_store import ObjectNotFound, ObjectStore, ObjectStoreError, in_parallel
+from ..storage.project_databases import HISTORY_LOST_MARKER
 from ..storage.snapshots.chunk_store import ChunkStore
-from ..storage.snapshots.manifest import CHUNK, SnapshotHash, read_manifest
+from ..storage.snapshots.manifest import CHUNK, Manifest, SnapshotHash, read_manifest
 from ..storage.snapshots.snapshot_store import BASE_SNAPSHOT
 from ..sync import digests
+from ..sync.apply_changes import POSITION, describe_file_error
 from ..sync.log_recovery import decode_base
-from ..sync.project_log import last_commit_time, last_complete_position, read_entries, read_records
+from ..sync.project_log import last_commit_time, last_complete_position, last_lost_entry, read_entries, read_records
 from .backup_layout import (
     FORMAT,
     PROJECTS,
@@ -51,10 +55,11 @@ from .backup_layout import (
     snapshot_key,
 )
 from .backup_retention import expired_snapshots, retained_logs
-from .log_segments import PAGE_BYTES, LogRow, pack, segments_to_merge
+from .log_segments import PAGE_BYTES, LogRow, follows, pack, segments_to_merge
 
 EPOCH = "SELECT epoch FROM identity"
 DIGEST_AT = "SELECT digest FROM entries WHERE seq=?"
+IS_LOST = "SELECT 1 FROM entries WHERE seq=? AND kind='lost'"
 FIRST = "SELECT body FROM entries WHERE seq=1 AND kind='base'"
 #: Parallel chunk uploads per project.
 CONCURRENCY = 8
@@ -126,7 +131,7 @@ class Uploader:
         """Upload all new log entries. `check` raises an exception if the upload was cancelled. Raises ObjectStoreError,
         BackupIndexChanged, Damaged, apsw errors and OSError."""
         address = self._backup.address
-        with self._files.reading_log(Path(task.folder)) as reader:
+        with self._reading_log(Path(task.folder)) as reader:
             ((epoch,),) = reader.execute(EPOCH).fetchall()
             end = last_complete_position(reader)
             found = self._find_index(task, str(epoch), _digest_at(reader, 1))
@@ -134,7 +139,8 @@ class Uploader:
                 return _report(found)
             if found.seq > end.seq:
                 raise BackupConflict(address, task, f"is at entry {found.seq} in the backup, but at {end.seq} here")
-            if found.seq and _digest_at(reader, found.seq) != found.digest:
+            is_comparable = found.seq and not reader.execute(IS_LOST, (found.seq,)).get
+            if is_comparable and _digest_at(reader, found.seq) != found.digest:
                 raise BackupConflict(address, task, f"has a different entry {found.seq} in the backup")
             former = found.former
             if former and (root := self._backup.stat(ROOT)) is not None:  # written by each garbage collection
@@ -147,6 +153,8 @@ class Uploader:
             index = self._upload_base(task, index, reader)
             index = self._upload_log(task, index, reader, end.seq, write)
             index = replace(index, updated=last_commit_time(reader))
+            if task.id == CATALOG_ID and (Path(task.folder) / HISTORY_LOST_MARKER).exists():
+                index = self._upload_catalog_rows(task, index, last_lost_entry(reader))
         written = found
         if index != found and task.snapshot is not None:  # the log does not wait for the snapshot
             index = written = write(index)
@@ -171,6 +179,17 @@ class Uploader:
         with self._files.reading_log(catalog) as reader:
             for project in stored & deleted_projects(reader):
                 self.delete(project)
+
+    @contextmanager
+    def _reading_log(self, folder: Path) -> Iterator[apsw.Connection]:
+        """Raises Damaged also for a damaged page."""
+        try:
+            with self._files.reading_log(folder) as reader:
+                yield reader
+        except apsw.Error as problem:
+            if is_damage(problem):
+                raise Damaged(str(folder / "log.db"), describe_file_error(problem)) from problem
+            raise
 
     def _read(self, project: str) -> BackupIndex:
         """Read a project's index. Raises ObjectNotFound."""
@@ -239,6 +258,8 @@ class Uploader:
             rows = _read_rows(reader, index.seq, end, PAGE_BYTES)
             content = pack(rows)
             merged = segments_to_merge(index.log, len(content))
+            if merged and last_lost_entry(reader, index.log[-merged].first - 1):  # only the backup may still have it
+                merged = 0
             if merged:
                 rows = _read_rows(reader, index.log[-merged].first - 1, rows[-1].seq)
                 content = pack(rows)
@@ -259,18 +280,35 @@ class Uploader:
             manifest = None if task.snapshot is None else read_manifest(task.snapshot)
         newest = index.snapshots[-1] if index.snapshots else None
         if manifest is not None and manifest.epoch == index.epoch and (newest is None or newest.seq < manifest.seq):
-            name = snapshot_key(manifest)
-            document = chunk_list(manifest)
             uploaded = set[str]()
             if newest is not None:
                 uploaded.update(decode(self._backup.get(newest.name), ChunkList, newest.name).chunks)
-            new = [chunk for chunk in dict.fromkeys(document.chunks) if chunk not in uploaded]
+            new = [chunk for chunk in dict.fromkeys(chunk_list(manifest).chunks) if chunk not in uploaded]
             list(in_parallel(self._put_chunk, (self._chunks.read(bytes.fromhex(chunk)) for chunk in new), CONCURRENCY))
-            self._backup.put(name, encode(document))
-            newest = StoredSnapshot(name, manifest.seq, manifest.version, manifest.at, manifest.size, manifest.hash)
-            index = replace(index, snapshots=(*index.snapshots, newest))
+            index = self._add_snapshot(index, manifest)
         old = expired_snapshots(index.snapshots, self._policy, _now())
         return replace(index, snapshots=tuple(snapshot for snapshot in index.snapshots if snapshot not in old))
+
+    def _upload_catalog_rows(self, task: UploadTask, index: BackupIndex, lost: int) -> BackupIndex:
+        """The catalog has no snapshots, so upload its rows once if its log has lost the entry `lost`."""
+        if index.snapshots and index.snapshots[-1].seq >= lost:
+            return index
+        with closing(self._files.data(Path(task.folder) / "data.db", "read")) as rows:
+            rows.execute("BEGIN")
+            position: Any = rows.execute(POSITION).fetchone()
+            content = rows.serialize("main")
+        seq, version = (int.from_bytes(each, "big") for each in position[:2])
+        pieces = (content[start : start + CHUNK] for start in range(0, len(content), CHUNK))
+        chunks = bytes.fromhex("".join(in_parallel(self._put_chunk, pieces, CONCURRENCY)))
+        manifest = Manifest(FORMAT, task.id, index.epoch, version, seq, _now(), len(content), PAGE_SIZE, chunks)
+        return self._add_snapshot(index, manifest)
+
+    def _add_snapshot(self, index: BackupIndex, manifest: Manifest) -> BackupIndex:
+        """Upload the list of a snapshot's chunks, which must be in the backup already."""
+        name = snapshot_key(manifest)
+        self._backup.put(name, encode(chunk_list(manifest)))
+        stored = StoredSnapshot(name, manifest.seq, manifest.version, manifest.at, manifest.size, manifest.hash)
+        return replace(index, snapshots=(*index.snapshots, stored))
 
     def _put_chunk(self, content: bytes) -> str:
         name = sha256(content).hexdigest()
@@ -328,14 +366,14 @@ def _read_rows(reader: apsw.Connection, after: int, last: int, max_bytes: int | 
     rows: list[LogRow] = []
     while after < last and not (rows and max_bytes is not None):
         before, found = read_records(reader, after, PAGE_BYTES if max_bytes is None else max_bytes)
-        chained = before or digests.START
+        previous = digests.START if before is None else before
         for seq, kind, version, body, digest in found:
             if seq > last:
                 break
-            chained = digests.chain(chained, body)
-            if chained != digest:
-                raise Damaged(reader.filename, f"entry {seq} is damaged")
             rows.append(LogRow(seq, kind, version, digest, body))
+            if not follows(previous, rows[-1]):
+                raise Damaged(reader.filename, f"entry {seq} is damaged")
+            previous = digest
         after = rows[-1].seq
     return rows
 

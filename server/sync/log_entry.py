@@ -32,7 +32,7 @@ PART_BYTES = 768 << 10
 #: Format, kind, seq, base version and time fit into this many bytes at the start of an entry.
 HEAD_BYTES = 64
 
-EntryKind = Literal["commits", "part", "base", "publish", "published", "named_version"]
+EntryKind = Literal["commits", "part", "base", "publish", "published", "named_version", "lost"]
 OUTCOME_KINDS: tuple[Literal["committed", "no_op", "rejected"], ...] = ("committed", "no_op", "rejected")
 
 _decode_rejection = msgspec.json.Decoder(Rejection).decode
@@ -101,7 +101,8 @@ class LogEntry(Struct, frozen=True):
 class LogRecord(Struct, frozen=True, gc=False):
     """One row of the log: an entry or a part of one, encoded.
 
-    `version` is the version after it; None for a part before the last, which has no effect yet.
+    `version` is the version after it; None for a part before the last, which has no effect yet. The body of a `lost`
+    record, which a backup can contain, is the log digest after it.
     """
 
     seq: int

@@ -92,6 +92,7 @@ ORDER BY seq LIMIT 1
 RECORD_AT = """
 SELECT kind, digest, (SELECT digest FROM entries AS p WHERE p.seq=entries.seq-1), body FROM entries WHERE seq=?
 """
+LAST_LOST = "SELECT max(seq) FROM entries WHERE seq>? AND kind='lost'"
 BODY_AT = "SELECT body FROM entries WHERE seq=?"
 PARTS = "SELECT body FROM entries WHERE seq>? AND seq<=? ORDER BY seq"
 CHAIN_RANGE = "SELECT seq, digest, body FROM entries WHERE seq>=? AND seq<=? ORDER BY seq"
@@ -184,6 +185,9 @@ class ProjectLog:
         parts: list[bytes] = []
         with self.batch():
             for record in records:
+                if record.kind == "lost":
+                    self.append_lost([record.body], record.version or 0)
+                    continue
                 entry = None if record.version is None else decode(self._join_parts(record, parts))
                 parts = [*parts, record.body] if record.kind == "part" and record.version is None else []
                 self.append((record,), entry)
@@ -431,6 +435,12 @@ def last_commit_time(reader: apsw.Connection) -> int:
     if kind == "part":
         ((body,),) = reader.execute(BODY_AT, (seq - part_count(body) + 1,)).fetchall()
     return entry_time(body)
+
+
+def last_lost_entry(reader: apsw.Connection, after: int = 0) -> int:
+    """Return the seq of the last placeholder for a lost entry; 0 if there is none after this seq."""
+    found: Any = reader.execute(LAST_LOST, (after,)).get
+    return int(found or 0)
 
 
 def read_entries(reader: apsw.Connection) -> Iterator[tuple[list[LogRecord], LogEntry]]:
