@@ -6,7 +6,7 @@ import asyncio
 import threading
 from collections import Counter, OrderedDict
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Generic, TypeVar
 from weakref import WeakValueDictionary
 
@@ -90,8 +90,15 @@ class SharedSlots:
         self._shares: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
 
     @asynccontextmanager
-    async def hold(self, holder: str) -> AsyncIterator[None]:
-        async with self._shares.setdefault(holder, asyncio.Semaphore(self._share)), self._all:
+    async def hold(self, holder: str, wait_seconds: float | None = None, doing: str = "") -> AsyncIterator[None]:
+        """Raises Unavailable after waiting for `wait_seconds`, with what the other requests are `doing`."""
+        async with AsyncExitStack() as stack:
+            try:
+                async with asyncio.timeout(wait_seconds):
+                    await stack.enter_async_context(self._shares.setdefault(holder, asyncio.Semaphore(self._share)))
+                    await stack.enter_async_context(self._all)
+            except TimeoutError:
+                raise Unavailable(f"other requests are {doing}", 5.0) from None
             yield
 
 

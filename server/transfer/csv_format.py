@@ -25,6 +25,8 @@ PIECE = 1 << 20
 #: Apostrophes that are already there get another one, so that the change can be undone.
 FORMULA = re.compile(r"(?:\A|(?<=[;\r\n]))(?=[' \t\"]*+[-+=@])")
 ESCAPED_FORMULA = re.compile(r"(?:\A|(?<=[;\r\n]))'(?=[' \t\"]*+[-+=@])")
+#: As many as a spreadsheet has columns.
+MAX_CELLS = 16_384
 BREAK = re.compile(r"\r\n|\r|\n")
 
 
@@ -100,6 +102,8 @@ def read(text: str, separator: str = ",") -> Iterator[tuple[int, list[CsvCell]]]
             row = []
             line = line + 1
             start = line
+        elif len(row) == MAX_CELLS:
+            raise InvalidCsv(start, f"has more than {MAX_CELLS:,} cells; check the separators and line breaks")
 
 
 def file_names(names: Iterable[str]) -> list[str]:

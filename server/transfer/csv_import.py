@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import tempfile
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
-from msgspec import Struct
+import msgspec
+from msgspec import Meta, Struct
 
 from ..errors import FileRejected, Rejected, TooLarge
+from ..model import Mutation, MutationId
 from ..sync.wire_format import decode_push
 from ..worker_process import ProcessEnded, WorkerProcess
 from . import transfer_worker
@@ -26,12 +29,14 @@ CPU_SECONDS = 60.0
 
 class CsvOptions(Struct, frozen=True):
     """`encoding`: unless it is UTF-8 or UTF-16, such as `gbk`. `decimal`: the decimal mark, if the numbers do not show
-    it. `replace`: update rows whose key exists instead of rejecting them."""
+    it. `replace`: update rows whose key exists instead of rejecting them. `id`: 32 random hexadecimal digits. If a
+    response is lost, send the same request again; its rows are added only once."""
 
     table: str
     encoding: str | None = None
     decimal: DecimalMark | None = None
     replace: bool = False
+    id: Annotated[str, Meta(pattern="^[0-9a-f]{32}$", max_length=32)] | None = None
 
 
 class CsvImported(Struct, frozen=True):
@@ -48,7 +53,7 @@ async def import_csv(project: Project, content: bytes, options: CsvOptions, user
         rows, push = await _convert(process, project, content, options, max_bytes)
         if not rows:
             return CsvImported(0, project.version)
-        outcome = await project.mutate(await asyncio.to_thread(decode_push, push, user))
+        outcome = await project.mutate(await asyncio.to_thread(_mutation, push, content, options, user))
         if (rejection := outcome.rejection) is not None:
             lines = await process.ask("locate", rejection.errors)
             raise Rejected(rejection.code, "\n  ".join([rejection.message, *lines]))
@@ -59,6 +64,15 @@ async def import_csv(project: Project, content: bytes, options: CsvOptions, user
         raise transfer_worker.ended_early(problem) from None
     finally:
         await asyncio.to_thread(process.close)
+
+
+def _mutation(push: bytes, content: bytes, options: CsvOptions, user: str) -> Mutation:
+    """A retry is recognized by its file, because each conversion generates other keys."""
+    mutation = decode_push(push, user)
+    if options.id is None:
+        return mutation
+    body_hash = hashlib.sha256(msgspec.json.encode(options) + content).digest()[:16]
+    return msgspec.structs.replace(mutation, id=MutationId(options.id, 1), body_hash=body_hash)
 
 
 async def _convert(

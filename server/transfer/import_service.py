@@ -57,6 +57,8 @@ EXPIRY_SECONDS = 24 * 3600
 SPACE_FACTOR = 4
 #: Files converted in parallel, each of another user.
 CONCURRENCY = 2
+#: Longest wait of a CSV upload for its turn.
+CSV_WAIT_SECONDS = 120.0
 PIECE = 1 << 20
 
 
@@ -105,12 +107,15 @@ class ImportService:
         self._locks: dict[str, asyncio.Lock] = {}
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._slots = SharedSlots(CONCURRENCY, 1)
+        #: A client waits for the answer to a CSV file, so these do not queue behind databases, which can take hours.
+        self._csv_slots = SharedSlots(CONCURRENCY, 1)
 
     async def import_csv(
         self, project: str, content: bytes, options: csv_import.CsvOptions, user: str
     ) -> csv_import.CsvImported:
-        """Add the rows of a CSV file to a table. Raises as `csv_import.import_csv`."""
-        async with self._slots.hold(user), self._catalog.hold(project) as opened:
+        """Add the rows of a CSV file to a table. Raises Unavailable, and as `csv_import.import_csv`."""
+        slot = self._csv_slots.hold(user, CSV_WAIT_SECONDS, "importing CSV files")
+        async with slot, self._catalog.hold(project) as opened:
             return await csv_import.import_csv(opened, content, options, user, self._limits.mutation)
 
     def start(self) -> None:

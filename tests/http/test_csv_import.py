@@ -54,3 +54,17 @@ def test_a_key_that_exists_is_rejected_with_its_line_or_updated(cities: Sql) -> 
 def test_a_file_that_cannot_be_read_is_explained(cities: Sql, encoding: str, advice: str) -> None:  # J706
     answer = upload(cities, b"area\nlarge\n", encoding=encoding)
     assert error(answer) == (422, "invalid") and advice in answer.json()["error"]["message"]
+
+
+def test_a_repeated_upload_adds_its_rows_once(cities: Sql) -> None:  # J940
+    first, second = [upload(cities, b"name\nRoma\n", id="c" * 32) for _ in range(2)]
+    other = upload(cities, b"name\nBern\n", id="c" * 32)
+
+    assert first.json() == second.json() == {"rows": 1, "version": cities.version()}
+    assert error(other)[1] == "id_reused"
+    assert cities.rows("SELECT name FROM city") == [["Oslo"], ["Roma"]]
+
+
+def test_a_line_with_millions_of_cells_is_rejected_at_its_start(cities: Sql) -> None:  # J706
+    answer = upload(cities, b"name\n" + b"," * 8_000_000)
+    assert error(answer) == (422, "invalid") and "line 2: has more than 16,384 cells" in answer.text

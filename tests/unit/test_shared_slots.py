@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import asyncio
 
+import pytest
+
 from sharelite.budget import SharedSlots
+from sharelite.errors import Unavailable
 
 
 def test_a_holder_with_many_requests_leaves_slots_for_others() -> None:  # W763
@@ -21,3 +24,16 @@ def test_a_holder_with_many_requests_leaves_slots_for_others() -> None:  # W763
         return started
 
     assert asyncio.run(scenario()) == ["eve", "ann", "bob", "eve", "eve"]
+
+
+def test_a_request_that_waits_too_long_gives_up_its_place() -> None:  # W763
+    async def scenario() -> None:
+        slots = SharedSlots(1, 1)
+        async with slots.hold("eve"):
+            with pytest.raises(Unavailable, match="other requests are importing"):
+                async with slots.hold("ann", 0, "importing"):
+                    pass
+        async with slots.hold("ann", 0, "importing"):
+            pass
+
+    asyncio.run(scenario())

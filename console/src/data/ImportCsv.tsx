@@ -1,5 +1,5 @@
-import { useState } from 'react';
-import { json } from '../app/api';
+import { useRef, useState } from 'react';
+import { json, type ServerError } from '../app/api';
 import { language } from '../app/state';
 import { t } from '../app/text';
 import { DialogButton, Form } from '../ui/Dialog';
@@ -34,6 +34,9 @@ function preview(bytes: Uint8Array, encoding: string): string {
   return [header, ...(telling.length > 0 ? telling : rows)].slice(0, PREVIEW_LINES).join('\n').slice(0, PREVIEW_LENGTH);
 }
 
+const newUploadId = () =>
+  Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, '0')).join('');
+
 export function ImportCsv(target: Target) {
   return (
     <DialogButton className="wide-only" title={t('Import CSV')}>
@@ -45,7 +48,10 @@ export function ImportCsv(target: Target) {
 function ImportForm({ project, table }: Target) {
   const [chosen, setChosen] = useState<{ file: File; bytes: Uint8Array; unicode: string | undefined }>();
   const [encoding, setEncoding] = useState('');
+  // After a lost response, the next attempt has the same id, so that the rows are added once.
+  const uploadId = useRef(newUploadId());
   const choose = async (file: File | undefined) => {
+    uploadId.current = newUploadId();
     setChosen(undefined);
     if (file === undefined) return;
     const bytes = new Uint8Array(await file.slice(0, MAX_BYTES).arrayBuffer());
@@ -55,11 +61,16 @@ function ImportForm({ project, table }: Target) {
     setEncoding(unicode ? '' : language.get() === 'zh' ? 'gbk' : 'cp1252');
   };
   const send = (field: (name: string) => string) => {
-    const query = new URLSearchParams({ table });
+    const query = new URLSearchParams({ table, id: uploadId.current });
     for (const name of ['encoding', 'decimal', 'replace']) {
       if (field(name) !== '') query.set(name, field(name));
     }
-    return json<{ rows: number }>('POST', `v1/projects/${project}/csv?${query}`, chosen?.file);
+    return json<{ rows: number }>('POST', `v1/projects/${project}/csv?${query}`, chosen?.file).catch(
+      (error: ServerError) => {
+        if (error.status >= 400 && error.status < 500) uploadId.current = newUploadId();
+        throw error;
+      },
+    );
   };
   return (
     <Form
