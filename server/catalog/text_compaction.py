@@ -17,6 +17,7 @@ from weakref import WeakKeyDictionary
 
 import apsw
 
+from ..budget import Reservation, SharedSlots
 from ..errors import DiskError, Rejected, ShareliteError, Unavailable
 from ..model import Mutation
 from ..project import shared_text
@@ -42,6 +43,8 @@ MAX_SLOWDOWN = 10
 #: A project whose text takes longer than QUICK_SECONDS uses the second process for SLOW_SECONDS.
 QUICK_SECONDS = 2.0
 SLOW_SECONDS = 600.0
+#: Only larger texts can be slow. They take turns as one, so a small text waits for at most one of them.
+SMALL_BYTES = 64 << 10
 #: Time limits of the second process for one step and for one text.
 STEP_SECONDS = 30.0
 TEXT_SECONDS = 120.0
@@ -194,7 +197,9 @@ class TextCompaction:
         stored = await project.readers.query(partial(shared_text.read_text, contract, text))
         if stored is None:
             return True
-        compaction = await self._processes.merge(project.id, stored)
+        with Reservation(project.memory, "shared texts") as memory:  # it may wait long for a process
+            memory.add(stored.size)
+            compaction = await self._processes.merge(project.id, stored)
         if compaction.update is None and not compaction.deleted:
             return True
         if compaction.update is not None:
@@ -234,7 +239,7 @@ class TextProcesses:
     def __init__(self) -> None:
         self._quick = WorkerProcess(MODULE, idle_seconds=IDLE_SECONDS)
         self._slow = WorkerProcess(MODULE, idle_seconds=IDLE_SECONDS)
-        self._quick_lock = asyncio.Lock()
+        self._quick_slot = SharedSlots(1, 1)
         self._slow_lock = asyncio.Lock()
         self._slow_until: dict[str, float] = {}
 
@@ -249,7 +254,7 @@ class TextProcesses:
         """
         self._slow_until = {each: end for each, end in self._slow_until.items() if end > time.monotonic()}
         if project not in self._slow_until:
-            async with self._quick_lock:
+            async with self._quick_slot.hold(project if stored.size <= SMALL_BYTES else "large texts"):
                 result = await _run_process(self._quick, "compact", stored, QUICK_SECONDS)
             if isinstance(result, Compaction):
                 return result

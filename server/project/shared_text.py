@@ -46,6 +46,10 @@ class StoredText(NamedTuple):
     is_rich: bool
     updates: tuple[TextUpdate, ...]
 
+    @property
+    def size(self) -> int:
+        return len(self.value) + sum(len(row.data) for row in self.updates)
+
 
 class Compaction(NamedTuple):
     """The new value, the ids of the updates to delete, and the update that replaces them. Without that, they are

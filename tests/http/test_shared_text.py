@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import random
 import secrets
@@ -19,6 +20,7 @@ from sharelite.app import create_app
 from sharelite.auth import Identity
 from sharelite.catalog import text_compaction
 from sharelite.config import BackupPolicy
+from sharelite.project.shared_text import Compaction, StoredText
 from sharelite.project.yjs_update import encode_number
 from sharelite.storage.folder_store import open_backup
 from sharelite.sync.text_limits import MAX_BYTES
@@ -229,6 +231,25 @@ def test_a_slow_text_does_not_hold_up_other_projects(tmp_path: Path) -> None:  #
             other.do(change)
             wait_for(other, value)
         assert slow.rows(f'SELECT compacted FROM "{UPDATES}"') == [[None]]
+
+
+def test_a_small_text_waits_for_only_one_of_many_large_ones(monkeypatch: pytest.MonkeyPatch) -> None:  # Y627
+    order: list[str] = []
+
+    async def run_process(process: object, method: str, stored: StoredText, seconds: float) -> Compaction:
+        order.append(stored.value[0])
+        await asyncio.sleep(0)
+        return Compaction(stored.value)
+
+    async def scenario() -> None:
+        processes = text_compaction.TextProcesses()
+        values = ["a" * 100_000, "b" * 100_000, "c" * 100_000, "small"]
+        await asyncio.gather(*[processes.merge(value[0], StoredText(value, value, False, ())) for value in values])
+
+    monkeypatch.setattr(text_compaction, "_run_process", run_process)
+    asyncio.run(scenario())
+
+    assert order == ["a", "s", "b", "c"]
 
 
 @pytest.mark.long
