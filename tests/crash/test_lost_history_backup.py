@@ -95,6 +95,7 @@ def test_a_server_whose_catalog_has_lost_an_entry_can_be_restored(tmp_path: Path
         second = server.project("second")
         for id in (first, second):
             wait_for_backup(backup, id, 1)
+        wait_for(lambda: server.http.get("/readyz").json()["backup"]["waiting"] == 0)
 
     outcomes = restore_everything(backup, Files(), tmp_path / "restored", None, no_progress)
 
