@@ -4,7 +4,7 @@
  */
 import type { Draft, ValidationError, Sent, Store, Tree, WriteOptions } from '../api.js';
 import { StoreError } from '../errors.js';
-import { leafAt } from '../store/internals.js';
+import { leafAt } from '../store/plugin-host.js';
 import { sameTree } from './same.js';
 import { pathSource, source, type ObservableValue } from './source.js';
 

@@ -185,22 +185,11 @@ export class Core {
     );
   }
 
-  /** Returns the error that `saveDraft` would throw now. Changes nothing. */
-  validateDraft(id: DraftId, check: Check, parent?: DraftId): unknown {
-    const valid = new Error('it could be saved');
-    try {
-      this.saveDraft(
-        id,
-        (edited) => {
-          check(edited);
-          throw valid;
-        },
-        parent === undefined ? 0 : this.stack.indexOf(parent) + 1,
-      );
-    } catch (error) {
-      if (error !== valid) return error;
-    }
-    return undefined;
+  /** Throws the error that saving the draft would throw now. Changes nothing. */
+  validateDraft(id: DraftId, check: Check, parent?: DraftId): void {
+    const draft = this.stack.draft(id);
+    const draftsBelow = parent === undefined ? 0 : this.stack.indexOf(parent) + 1;
+    this.stack.dryRun(draftsBelow, (writer) => writer.applyAll(draft.net.changes()), check);
   }
 
   /** Removes the draft and restores the state without it. */
@@ -216,12 +205,12 @@ export class Core {
    * Moves the draft's changes into the state above pending mutations and returns them for sending. If there are any,
    * call `addPending` next. If `check` throws, the draft stays open.
    */
-  saveDraft(id: DraftId, check?: Check, draftsBelow = 0): EditResult {
+  saveDraft(id: DraftId, check?: Check): EditResult {
     const draft = this.stack.draft(id);
     return this.stack.without(
       draft,
       () => this.stack.attempt((writer) => writer.applyAll(draft.net.changes()), check),
-      draftsBelow,
+      0,
     );
   }
 

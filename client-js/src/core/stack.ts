@@ -38,7 +38,7 @@ export class Stack {
   drafts: CoreDraft[] = [];
   /** Number of drafts that are currently applied; the others are about to be applied again. */
   private applied = 0;
-  /** Effects of an operation that threw. The next operation reports them. */
+  /** Effects of a dry run, or of an operation that threw. The next operation reports them. */
   unreported = emptyRebase();
 
   constructor(
@@ -189,6 +189,20 @@ export class Stack {
       this.unreported = rebased;
       throw error;
     } finally {
+      this.restore(index, rebased);
+    }
+  }
+
+  /** Runs an edit below the drafts from `index` on, and rolls it back. Throws if `fn` or `check` does. */
+  dryRun(index: number, fn: (writer: Writer) => void, check: Check): void {
+    const rebased = this.unwind(index);
+    try {
+      this.savepoint(() => {
+        this.edits.run(fn, check);
+        return false;
+      });
+    } finally {
+      this.unreported = rebased;
       this.restore(index, rebased);
     }
   }

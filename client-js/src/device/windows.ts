@@ -5,7 +5,8 @@
 import type { MutationId } from '../api.js';
 import { Callbacks } from '../callbacks.js';
 import type { Clients } from '../core/core-types.js';
-import type { LiveStore, WindowChannel } from '../store/store.js';
+import type { WindowChannel } from '../store/plugin-host.js';
+import type { LiveStore } from '../store/store.js';
 import type { StoredPush } from '../sync/outbox.js';
 import type { DraftMessage } from '../drafts/draft.js';
 import type { LogRecord } from './contents.js';

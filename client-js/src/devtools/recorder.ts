@@ -1,9 +1,9 @@
-/** Collects what the inspector shows. It is the only part of the inspector that uses the store's internals. */
+/** Collects what the inspector shows. */
 import type { Store } from '../api.js';
 import type { Operation, Row } from '../core/core-types.js';
 import { Real } from '../engine/types.js';
 import { names, rowPath } from '../paths/build-paths.js';
-import { internalsOf, type StoreInternals } from '../store/internals.js';
+import { pluginHost, type PluginHost } from '../store/plugin-host.js';
 import { mutationOf, operationOf } from '../store/rejected.js';
 
 /** Maximum number of rows in a table, and of lines in a cell. */
@@ -32,12 +32,12 @@ export class Recorder {
   /** Newest first. */
   commits: RecordedCommit[] = [];
   private costs = new WeakMap<object, Cost>();
-  private readonly internals: StoreInternals;
+  private readonly host: PluginHost;
 
   constructor(store: Store) {
-    this.internals = internalsOf(store);
-    const { onCommits, reactive, timers } = this.internals;
-    onCommits((commits) => {
+    this.host = pluginHost(store);
+    const { subscriptions, timers } = this.host;
+    this.host.onCommits((commits) => {
       const fresh = commits.slice(-MAX_ROWS).map(({ v, by = '', tag, kind, changes }) => ({
         version: v,
         at: timers.now(),
@@ -47,7 +47,7 @@ export class Recorder {
       }));
       this.commits = [...fresh.reverse(), ...this.commits].slice(0, MAX_ROWS);
     });
-    reactive.run = (observed, step, work) => {
+    subscriptions.reactive.run = (observed, step, work) => {
       const cost = this.costs.get(observed) ?? { ...NO_COST };
       this.costs.set(observed, cost);
       const start = timers.elapsed();
@@ -62,24 +62,19 @@ export class Recorder {
 
   /** The oldest unanswered mutations. */
   get pending(): { counter: number; tag: string; changes: string }[] {
-    return this.internals
-      .pending()
-      .slice(0, MAX_ROWS)
-      .map(({ id, body }) => {
-        const { changes = [], tag = '', call, args } = mutationOf(body);
-        return {
-          counter: id[1],
-          tag,
-          changes: call
-            ? `${call}(${preview(args)})`
-            : summary(changes, (change) => this.describe(operationOf(change))),
-        };
-      });
+    return this.host.outbox.stored.slice(0, MAX_ROWS).map(({ id, body }) => {
+      const { changes = [], tag = '', call, args } = mutationOf(body);
+      return {
+        counter: id[1],
+        tag,
+        changes: call ? `${call}(${preview(args)})` : summary(changes, (change) => this.describe(operationOf(change))),
+      };
+    });
   }
 
   /** The most expensive first. */
   get subscriptions(): (Cost & { target: string; subscribers: number })[] {
-    return [...this.internals.reactive.observed]
+    return [...this.host.subscriptions.reactive.observed]
       .map(([target, observed]) => ({
         target,
         subscribers: observed.subscriptions.size,
@@ -96,7 +91,7 @@ export class Recorder {
   private describe(operation: Operation): string {
     const [kind, name, key, values] = operation;
     const old = operation.at(4) as Row | undefined;
-    const table = this.internals.loaded.contract.tables.get(name);
+    const table = this.host.model.tables.get(name);
     const path = table ? rowPath(table, key) : `${name}/${key.join()}`;
     if (kind === 'd') return `− ${path}`;
     if (kind !== 'u') return `+ ${path} ${preview(values)}`;

@@ -50,7 +50,7 @@ export type StoredDraft = Pick<DraftMessage, 'shared' | 'state'> & Partial<Draft
 export type DraftContent = Pick<DraftState, 'changes' | 'contract'>;
 
 /** What a draft needs from `Drafts`. */
-export interface DraftInternals {
+export interface DraftOwner {
   readonly open: LocalDraft[];
   readonly changed: Callbacks<[]>;
   begin(scope: readonly string[], options: DraftOptions, parent?: LocalDraft): LocalDraft;
@@ -93,7 +93,7 @@ export class LocalDraft implements Draft {
   lastState: DraftState = { scope: [], changes: [] };
 
   constructor(
-    private readonly internals: DraftInternals,
+    private readonly drafts: DraftOwner,
     public core: DraftId,
     readonly scope: readonly string[],
     { name }: { name?: string | undefined },
@@ -104,34 +104,34 @@ export class LocalDraft implements Draft {
 
   /** Already false while subscribers are called about the draft being saved or cancelled. */
   get open(): boolean {
-    return this.state === 'open' && this.internals.open.includes(this);
+    return this.state === 'open' && this.drafts.open.includes(this);
   }
 
   get changes(): string[] {
-    return this.open ? this.internals.paths(this) : [];
+    return this.open ? this.drafts.paths(this) : [];
   }
 
   get conflicts(): Conflict[] {
-    return this.open ? this.internals.conflicts(this) : [];
+    return this.open ? this.drafts.conflicts(this) : [];
   }
 
   get lost(): LostEdit[] {
-    return this.open ? this.internals.lost(this) : [];
+    return this.open ? this.drafts.lost(this) : [];
   }
 
   get errors(): ValidationError[] {
-    return this.open ? [...this.internals.errors(this), ...this.invalid.values()] : (this.rejection?.errors ?? []);
+    return this.open ? [...this.drafts.errors(this), ...this.invalid.values()] : (this.rejection?.errors ?? []);
   }
 
   set(path: string, value: Tree): void {
     this.mustBeOpen();
-    const rejected = this.internals.invalid(this, path, value);
+    const rejected = this.drafts.invalid(this, path, value);
     if (rejected === undefined) {
       this.transact((t) => t.set(path, value));
-      this.setValid(() => [this.internals.normalize(path)]);
+      this.setValid(() => [this.drafts.normalize(path)]);
     } else {
       // Removes the last valid input: the beginning of a number ("1" of "12") is a different number.
-      this.internals.revert(this, path);
+      this.drafts.revert(this, path);
       this.invalid.set(rejected.path, rejected);
       this.callbacks.emit();
     }
@@ -139,24 +139,24 @@ export class LocalDraft implements Draft {
 
   transact(fn: (t: Transaction) => void): void {
     this.mustBeOpen();
-    this.setValid(this.internals.edit(this, fn));
+    this.setValid(this.drafts.edit(this, fn));
   }
 
   revert(path = ''): void {
     this.mustBeOpen();
-    this.internals.revert(this, path);
-    this.setValid(() => [this.internals.normalize(path)]);
+    this.drafts.revert(this, path);
+    this.setValid(() => [this.drafts.normalize(path)]);
   }
 
   resolve(path: string, which: 'mine' | 'theirs'): void {
     this.mustBeOpen();
-    if (which === 'mine') this.internals.keepMine(this, path);
+    if (which === 'mine') this.drafts.keepMine(this, path);
     else this.revert(path);
   }
 
   draft(scope: string | readonly string[] = [], options: DraftOptions = {}): Draft {
     this.mustBeOpen();
-    return this.internals.begin([scope].flat(), options, this);
+    return this.drafts.begin([scope].flat(), options, this);
   }
 
   subscribe(callback: () => void): Unsubscribe {
@@ -165,20 +165,20 @@ export class LocalDraft implements Draft {
 
   cancel(): void {
     if (!this.open) return;
-    for (const inner of this.internals.children(this)) inner.cancel();
-    this.internals.cancel(this);
+    for (const inner of this.drafts.children(this)) inner.cancel();
+    this.drafts.cancel(this);
     this.setState('cancelled');
   }
 
   save(options: WriteOptions = {}): Sent | undefined {
     this.mustBeOpen();
-    if (this.internals.children(this).length > 0) throw invalid('a nested draft is open; save or cancel it first');
+    if (this.drafts.children(this).length > 0) throw invalid('a nested draft is open; save or cancel it first');
     const [first] = this.invalid.values();
     if (first !== undefined) throw new StoreError('invalid', first.message, [...this.invalid.values()]);
     this.rejection = undefined;
     if (this.parent !== undefined) return this.saveIntoParent(this.parent);
-    this.lastState = this.internals.state(this);
-    const sent = this.internals.save(this, options);
+    this.lastState = this.drafts.state(this);
+    const sent = this.drafts.save(this, options);
     this.lastState.saved = sent?.id;
     this.setState(sent === undefined ? 'saved' : 'sending');
     void sent?.confirmed.then((outcome) => this.answered(outcome));
@@ -187,16 +187,16 @@ export class LocalDraft implements Draft {
 
   reopen(): void {
     if (this.state !== 'rejected') throw invalid('only a draft that was rejected can be opened again');
-    this.core = this.internals.restore(this.lastState);
-    this.internals.open.push(this);
-    this.internals.reopened(this.lastState.saved!);
+    this.core = this.drafts.restore(this.lastState);
+    this.drafts.open.push(this);
+    this.drafts.reopened(this.lastState.saved!);
     this.setState('open');
-    this.internals.changed.emit();
+    this.drafts.changed.emit();
   }
 
   /** Calls the subscribers if the draft's state may have changed. Returns whether it may have. */
   update(touched = false): boolean {
-    const revision = this.open ? this.internals.revision(this) : this.revision;
+    const revision = this.open ? this.drafts.revision(this) : this.revision;
     if (revision === this.revision && !touched) return false;
     this.revision = revision;
     this.callbacks.emit();
@@ -215,14 +215,14 @@ export class LocalDraft implements Draft {
   }
 
   private saveIntoParent(parent: LocalDraft): undefined {
-    this.internals.saveInto(this, parent);
+    this.drafts.saveInto(this, parent);
     this.setState('saved');
   }
 
   private answered(outcome: Outcome): void {
     if (outcome.kind === 'rejected') this.rejection = outcome.rejection;
     else this.lastState = { scope: [], changes: [] };
-    this.internals.changed.emit();
+    this.drafts.changed.emit();
     this.setState(outcome.kind === 'rejected' ? 'rejected' : 'saved');
   }
 

@@ -22,7 +22,7 @@ import { StoreError, invalid } from '../errors.js';
 import { withPaths } from '../paths/error-paths.js';
 import { changedPaths } from '../paths/build-paths.js';
 import { Callbacks } from '../callbacks.js';
-import { LocalDraft, type DraftContent, type DraftInternals, type DraftState } from './draft.js';
+import { LocalDraft, type DraftContent, type DraftOwner, type DraftState } from './draft.js';
 import type { LoadedProject } from '../store/loaded.js';
 import { idOf, type Rejected } from '../store/rejected.js';
 import type { Rights } from '../store/rights.js';
@@ -42,7 +42,7 @@ export interface DraftHost {
   readonly rejected: Rejected;
 }
 
-export class Drafts implements DraftInternals {
+export class Drafts implements DraftOwner {
   /** Open drafts, from the lowest to the topmost. */
   readonly open: LocalDraft[] = [];
   /** Emitted when a draft was opened, changed or closed. */
@@ -136,16 +136,13 @@ export class Drafts implements DraftInternals {
     const errors = lost.map(({ path, code, message }) => ({ path, code, message }));
     const [{ code, message } = { code: '', message: '' }] = lost;
     if (lost.length > 0 && options.missing === 'reject') throw new StoreError(code, message, errors);
-    const sent = this.host.writing.write(
-      'draft',
-      { missing: 'skip', ...options },
-      (check) => {
-        const edited = this.core.saveDraft(draft.core, check);
-        this.closed(draft);
-        return edited;
-      },
-      draft.shared && closing(draft.shared),
-    )?.sent;
+    const sent = this.host.writing.write({
+      origin: 'draft',
+      options: { missing: 'skip', ...options },
+      draft: draft.core,
+      revision: draft.shared && closing(draft.shared),
+      closed: () => this.closed(draft),
+    })?.sent;
     if (lost.length > 0) this.host.rejected.lost(unapplied, { code, message, errors });
     this.changed.emit();
     return sent;
@@ -198,22 +195,18 @@ export class Drafts implements DraftInternals {
   /** The validation errors that saving the draft now would cause. */
   errors({ core: id, parent }: LocalDraft): ValidationError[] {
     this.host.writing.mustNotBeWriting();
-    const {
-      rights,
-      loaded: { db, validator },
-    } = this.host;
-    const check: Check = ({ changes, touched }) => {
-      rights.check(changes);
-      validator.check(db, touched);
-    };
-    const error = asStoreError(this.core.validateDraft(id, check, parent?.core));
-    if (error === undefined) return [];
-    if (!(error instanceof StoreError)) throw error;
-    const errors = error.errors.length > 0 ? error.errors : [{ message: error.message }];
-    return withPaths(
-      this.contract,
-      errors.map((each) => ({ ...each, code: error.code })),
-    );
+    try {
+      this.core.validateDraft(id, (edited) => this.host.writing.validate(edited), parent?.core);
+      return [];
+    } catch (thrown) {
+      const error = asStoreError(thrown);
+      if (!(error instanceof StoreError)) throw error;
+      const errors = error.errors.length > 0 ? error.errors : [{ message: error.message }];
+      return withPaths(
+        this.contract,
+        errors.map((each) => ({ ...each, code: error.code })),
+      );
+    }
   }
 
   invalid({ scope }: LocalDraft, path: string, value: Tree): (ValidationError & { path: string }) | undefined {

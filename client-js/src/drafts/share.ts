@@ -8,7 +8,7 @@ import { changedPaths } from '../paths/build-paths.js';
 import type { Change, DraftId } from '../core/core-types.js';
 import { StoreError, invalid } from '../errors.js';
 import { Callbacks } from '../callbacks.js';
-import { internalsOf, type StoreInternals } from '../store/internals.js';
+import { pluginHost, type PluginHost } from '../store/plugin-host.js';
 import { LocalDraft } from './draft.js';
 import { Rights } from '../store/rights.js';
 import { overlay } from './overlay.js';
@@ -39,7 +39,7 @@ interface Message {
  */
 export function shareDraft(store: Store, draft: Draft): Unsubscribe {
   if (!(draft instanceof LocalDraft)) throw invalid('only a draft of this store can be shared');
-  const internals = internalsOf(store);
+  const host = pluginHost(store);
   // All windows of a user send under one client id, but number their drafts independently.
   const id = draft.shared?.id ?? draft.core;
   let lastSent = -Infinity;
@@ -47,14 +47,14 @@ export function shareDraft(store: Store, draft: Draft): Unsubscribe {
   const publish = (): void => {
     cancelTimer?.();
     if (store.status.connection === 'closed') return;
-    lastSent = internals.timers.elapsed();
-    cancelTimer = internals.timers.after(RESEND_MS, publish);
-    broadcast(store, { draft: id, changes: (draft.open ? internals.drafts.state(draft) : draft.lastState).changes });
+    lastSent = host.timers.elapsed();
+    cancelTimer = host.timers.after(RESEND_MS, publish);
+    broadcast(store, { draft: id, changes: (draft.open ? host.localDrafts.state(draft) : draft.lastState).changes });
   };
   const schedulePublish = (): void => {
     if (!draft.open) return void (draft.state === 'sending' ? undefined : stop());
     cancelTimer?.();
-    cancelTimer = internals.timers.after(Math.max(0, lastSent + THROTTLE_MS - internals.timers.elapsed()), publish);
+    cancelTimer = host.timers.after(Math.max(0, lastSent + THROTTLE_MS - host.timers.elapsed()), publish);
   };
   const unsubscribe = draft.subscribe(schedulePublish);
   const stop = (): void => {
@@ -77,7 +77,7 @@ function broadcast(store: Store, message: Message): void {
 
 /** Shows the drafts that other users share, below this user's own drafts, whose values stay visible. */
 export function showDrafts(store: Store): SharedDrafts {
-  return new RemoteDrafts(store, internalsOf(store));
+  return new RemoteDrafts(store, pluginHost(store));
 }
 
 interface Layer {
@@ -102,11 +102,11 @@ class RemoteDrafts implements SharedDrafts {
 
   constructor(
     private readonly store: Store,
-    private readonly internals: StoreInternals,
+    private readonly host: PluginHost,
   ) {
     this.cleanup = [
       store.onSignal(TOPIC, (data, from, by) => this.receive(data, from, by)),
-      internals.drafts.changed.add(() => this.onOwnDraftsChanged()),
+      host.localDrafts.changed.add(() => this.onOwnDraftsChanged()),
       store.presence.subscribe((peers) => this.onPresence(peers)),
       store.on('status', ({ version }) => this.onVersion(version)),
     ];
@@ -115,7 +115,7 @@ class RemoteDrafts implements SharedDrafts {
   get paths(): ReadonlyMap<string, string[]> {
     const paths = new Map<string, string[]>();
     for (const { from, changes } of this.layers.values())
-      paths.set(from, [...(paths.get(from) ?? []), ...changedPaths(this.internals.loaded.contract, changes)]);
+      paths.set(from, [...(paths.get(from) ?? []), ...changedPaths(this.host.model, changes)]);
     return paths;
   }
 
@@ -134,19 +134,19 @@ class RemoteDrafts implements SharedDrafts {
    */
   private receive(data: unknown, from: string, by: Sender): void {
     // Windows of the same user have the draft itself.
-    if (this.internals.channel?.clients.has(from)) return;
+    if (this.host.channel?.clients.has(from)) return;
     const { draft, changes, version } = (data ?? {}) as Partial<Message>;
     const name = `${from} ${String(draft)}`;
     if (!Array.isArray(changes)) return this.onDraftClosed(name, version);
     try {
       const layer = this.layers.get(name) ?? { from, id: undefined, changes: [], cancelExpiry: () => undefined };
       const decoded = changes.map(decodeChange);
-      new Rights(this.internals.loaded, by).check(decoded);
+      new Rights(this.host.loaded, by).check(decoded);
       layer.changes = decoded;
       layer.hideAtVersion = undefined;
       this.layers.set(name, layer);
       layer.cancelExpiry();
-      layer.cancelExpiry = this.internals.timers.after(EXPIRE_MS, () => this.removeLayer(name));
+      layer.cancelExpiry = this.host.timers.after(EXPIRE_MS, () => this.removeLayer(name));
       this.updateLayer(layer);
       this.callbacks.emit();
     } catch (error) {
@@ -182,7 +182,7 @@ class RemoteDrafts implements SharedDrafts {
 
   private overlay(layer: Layer, covered: Map<string, Set<string> | undefined>): void {
     layer.id = overlay(
-      this.internals.drafts,
+      this.host.localDrafts,
       layer.id,
       layer.changes.map((change) => withoutCovered(change, covered)).filter((change) => change !== undefined),
     );
@@ -205,15 +205,15 @@ class RemoteDrafts implements SharedDrafts {
     if (layer === undefined) return;
     this.layers.delete(name);
     layer.cancelExpiry();
-    if (this.store.status.connection !== 'closed') overlay(this.internals.drafts, layer.id, []);
+    if (this.store.status.connection !== 'closed') overlay(this.host.localDrafts, layer.id, []);
     this.callbacks.emit();
   }
 
   /** By row, the properties that this user's drafts have changed; undefined stands for the whole row. */
   private coveredColumns(): Map<string, Set<string> | undefined> {
     const covered = new Map<string, Set<string> | undefined>();
-    for (const draft of this.internals.drafts.open) {
-      for (const [op, table, key, now] of this.internals.loaded.core.draft(draft.core).net.intents()) {
+    for (const draft of this.host.localDrafts.open) {
+      for (const [op, table, key, now] of this.host.loaded.core.draft(draft.core).net.intents()) {
         const name = `${table} ${keyText(key)}`;
         if (op !== 'u') covered.set(name, undefined);
         else if (!covered.has(name) || covered.get(name) !== undefined)

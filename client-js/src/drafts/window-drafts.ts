@@ -9,7 +9,8 @@ import { LocalDraft, type DraftMessage, type StoredDraft } from './draft.js';
 import type { Drafts } from './drafts.js';
 import { Throttle } from '../store/throttle.js';
 import { closing, isNewer, type SharedRevision } from '../sync/revision.js';
-import type { LiveStore, WindowChannel } from '../store/store.js';
+import type { WindowChannel } from '../store/plugin-host.js';
+import type { LiveStore } from '../store/store.js';
 import { on } from '../sync/platform.js';
 import type { Timers } from '../sync/timers.js';
 
@@ -29,10 +30,7 @@ export function followDrafts(
   stored: readonly DraftMessage[],
   record: (draft: StoredDraft) => void,
 ): void {
-  const {
-    localDrafts: drafts,
-    platform: { timers },
-  } = store;
+  const { localDrafts: drafts, timers } = store;
   const own = new WindowDrafts(drafts, timers, channel, store.status.client, record);
   own.restore(stored);
   const stop = on('visibilitychange')(() => own.flush());

@@ -3,7 +3,7 @@ import type { Store } from '../api.js';
 import type { Change } from '../core/core-types.js';
 import { overlay, pastOverlays } from '../drafts/overlay.js';
 import { report } from '../errors.js';
-import { internalsOf } from '../store/internals.js';
+import { pluginHost } from '../store/plugin-host.js';
 import type { History, PastVersion, RowDifference } from './history-api.js';
 
 const PAGE_SIZE = 1000;
@@ -16,7 +16,7 @@ const REFRESH_DELAY_MS = 300;
  * edits would be hidden below the past version.
  */
 export async function showPastVersion(store: Store, history: History, version: number): Promise<PastVersion> {
-  const { drafts, timers } = internalsOf(store);
+  const { localDrafts: drafts, timers } = pluginHost(store);
   let overlayId: number | undefined;
   let ended = false;
   let baseVersion = -1;

@@ -14,7 +14,7 @@ import { arrange } from '../paths/order.js';
 import { keySegment } from '../paths/key.js';
 import type { ListPlace, RowPlace } from '../paths/place.js';
 import { maxOrderLength } from '../paths/list-position.js';
-import { internalsOf } from '../store/internals.js';
+import { pluginHost } from '../store/plugin-host.js';
 
 /** Where to move rows. By default, to the end of their list. */
 export interface MoveTarget<P = Registered, K extends string = string> {
@@ -51,7 +51,7 @@ export function move<P, K extends string>(
   paths: PathOf<P, K> | readonly PathOf<P, K>[],
   target: MoveTarget<P, K>,
 ): string[] {
-  const { loaded } = internalsOf(store);
+  const { loaded } = pluginHost(store);
   const rows = [paths].flat().map((path) => rowAt(loaded.place(path), path));
   const [first] = rows;
   if (first === undefined) return [];

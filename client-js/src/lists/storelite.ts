@@ -19,7 +19,7 @@ import type {
 import { tableOf } from '../contract/renames.js';
 import { StoreError } from '../errors.js';
 import { keySegment } from '../paths/key.js';
-import { internalsOf } from '../store/internals.js';
+import { pluginHost } from '../store/plugin-host.js';
 import type { Names as TableNames } from '../typed.js';
 import { From } from './where.js';
 
@@ -37,7 +37,7 @@ type Listener<T, TAG extends string> = (value: T, info: Info<TAG>) => void;
 /** Dictionaries and lists by name, typed by the contract (`P`) and the application's tags (`TAG`). */
 export class StoreLite<P extends object = Record<string, Tree>, TAG extends string = Tag> {
   constructor(readonly store: Store) {
-    internalsOf(store);
+    pluginHost(store);
   }
 
   /** The whole dictionary, with defaults filled in. */
@@ -193,7 +193,7 @@ export class StoreLite<P extends object = Record<string, Tree>, TAG extends stri
   }
 
   private key(name: string): readonly string[] {
-    const table = tableOf(internalsOf(this.store).loaded.contract, name);
+    const table = tableOf(pluginHost(this.store).model, name);
     if (table === undefined || table.singleton) throw new StoreError('not_found', `the contract has no list ${name}`);
     return table.own;
   }

@@ -11,7 +11,7 @@ import { tableOf, within } from '../contract/renames.js';
 import { put, showBranch, showLeaf, type Fields } from '../contract/rows-to-trees.js';
 import { cellOf } from '../contract/trees-to-rows.js';
 import { StoreError, invalid } from '../errors.js';
-import { internalsOf } from '../store/internals.js';
+import { pluginHost } from '../store/plugin-host.js';
 import { query } from '../reactive/queries.js';
 import type { RowOf, TableOf } from '../typed.js';
 
@@ -115,7 +115,7 @@ export class From<T = Fields> {
   /** Returns the rows. Without `select`, each is a tree without its nested lists. */
   read(): T[] {
     const { sql, params } = this.query;
-    return query(internalsOf(this.store).loaded.db, sql, params).map((row) => this.toTree(row));
+    return query(pluginHost(this.store).loaded.db, sql, params).map((row) => this.toTree(row));
   }
 
   /** Returns the first row, or undefined if there is none. */
@@ -162,7 +162,7 @@ export class From<T = Fields> {
   }
 
   private table(): Table {
-    const table = tableOf(internalsOf(this.store).loaded.contract, this.name);
+    const table = tableOf(pluginHost(this.store).model, this.name);
     if (table === undefined) throw new StoreError('not_found', `the contract has no table ${this.name}`);
     return table;
   }

@@ -2,7 +2,7 @@
 import { sha256 } from '@noble/hashes/sha2.js';
 import type { Store } from '../api.js';
 import { toHex } from '../capture/base64.js';
-import { internalsOf } from './internals.js';
+import { pluginHost } from './plugin-host.js';
 import { readContract } from '../contract/read-contract.js';
 import { canonical } from '../contract/canonical.js';
 import { freeze } from '../contract/rows-to-trees.js';
@@ -14,7 +14,7 @@ import { coerce } from '../contract/trees-to-rows.js';
  * their meaning too, even if a later contract uses them for something else. Call it directly after `openStore`.
  */
 export function pinContract<P>(store: Store<P>, document: Record<string, unknown>): void {
-  const { loaded } = internalsOf(store as Store);
+  const { loaded } = pluginHost(store);
   const hash = toHex(sha256(new TextEncoder().encode(canonical(document))));
   const pinned = readContract(document, hash);
   for (const { root, key } of pinned.tables.values()) {

@@ -16,7 +16,7 @@ import type {
 import { decodeChange, decodeKey, encodeChange, type Json, type WireChange } from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
 import type { UnappliedEdit } from '../core/core-draft.js';
-import type { Check, EditResult, Operation, Rename } from '../core/core-types.js';
+import type { Operation, Rename, Writer } from '../core/core-types.js';
 import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
 import { Callbacks } from '../callbacks.js';
@@ -49,10 +49,11 @@ export class Rejected implements RejectedEdits {
     const { loaded, writing } = this.host;
     const present = loaded.present(contract);
     const options: WriteOptions = defined({ tag, missing, expect: expect?.map((one) => expectationOf(one, present)) });
-    const edit = (check: Check): EditResult =>
-      loaded.core.edit((writer) => writer.applyAll(changes.map(operationOf).map(present)), check);
+    const edit = (writer: Writer): void => writer.applyAll(changes.map(operationOf).map(present));
     const sent =
-      call === undefined ? (writing.write('local', options, edit)?.sent ?? writing.noOp()) : writing.call(call, args);
+      call === undefined
+        ? (writing.write({ origin: 'local', options, edit })?.sent ?? writing.noOp())
+        : writing.call(call, args);
     this.drop(id);
     return sent;
   }

@@ -1,9 +1,6 @@
 /**
  * The store that `openStore` returns. It connects the loaded project, its subscriptions and the connection to the
- * server.
- *
- * Every write goes through the core, which reports the touched rows to the subscriptions. A mutation is added to the
- * outbox before subscribers are called, so mutations that they write come after it.
+ * server. Writes go through `writing.ts`; the server's commits arrive in `commits`.
  */
 import type {
   Draft,
@@ -21,7 +18,8 @@ import type {
   WriteOptions,
 } from '../api.js';
 import { keyText } from '../capture/wire.js';
-import type { ServerCommit, RebaseResult, Clients } from '../core/core-types.js';
+import type { ServerCommit, RebaseResult, Writer } from '../core/core-types.js';
+import type { Contract } from '../contract/model.js';
 import { tableSince } from '../contract/renames.js';
 import { defined } from '../defined.js';
 import { withPaths } from '../paths/error-paths.js';
@@ -34,10 +32,12 @@ import type { Accepted, Answer, Identity } from '../sync/server-messages.js';
 import type { Outbox, StoredPush } from '../sync/outbox.js';
 import type { Platform } from '../sync/platform.js';
 import { mustFit } from '../sync/text.js';
+import type { Timers } from '../sync/timers.js';
 import { memo } from '../memo.js';
 import { Callbacks } from '../callbacks.js';
 import { Drafts } from '../drafts/drafts.js';
 import type { LoadedProject } from './loaded.js';
+import { PLUGIN_HOST, type PluginHost, type WindowChannel } from './plugin-host.js';
 import { StorePresence } from './presence.js';
 import { query, rejectWriting } from '../reactive/queries.js';
 import { aboutBatch, hitsOf, isOf } from './change-origin.js';
@@ -46,23 +46,10 @@ import { Reload } from './reload.js';
 import type { OpenedProject, RowSource } from './row-source.js';
 import { Rights } from './rights.js';
 import { asStoreError } from './transaction.js';
-import { WritePath } from './writing.js';
+import { WritePath, type AddedMutation, type WriteRequest, type WriteResult } from './writing.js';
 
 type RejectedOutcome = Extract<Outcome, { kind: 'rejected' }>;
 type Query = { sql: string; params?: Value[] };
-
-/** The device: what it stores, and messages between the windows in which the same user has opened the project. */
-export interface WindowChannel {
-  /** The ids of this user's windows. */
-  readonly clients: Clients;
-  broadcast(topic: string, data: unknown): void;
-  listen(topic: string, callback: (data: unknown) => void): Unsubscribe;
-  /** The undo steps that are stored on the device. */
-  readonly steps: string | undefined;
-  keepSteps(steps: string): void;
-}
-
-export const INTERNALS = Symbol('sharelite: internals');
 
 export interface StoreParts {
   source: RowSource;
@@ -75,15 +62,13 @@ export interface StoreParts {
   channel?: WindowChannel;
 }
 
-export class LiveStore implements Store, ConnectionListener {
+export class LiveStore implements Store, PluginHost, ConnectionListener {
   readonly presence: StorePresence;
   readonly subscriptions: Subscriptions;
   private readonly onStatus = new Callbacks<[Status]>();
   private readonly onRejected = new Callbacks<[RejectedOutcome]>();
   private readonly onContract = new Callbacks<[string]>();
-  readonly onCommits = new Callbacks<[ServerCommit[]]>();
-  readonly onOwn = new Callbacks<[ServerCommit]>();
-  readonly onRestored = new Callbacks<[ServerCommit]>();
+  private readonly applied = new Callbacks<[readonly ServerCommit[]]>();
   readonly writing: WritePath;
   readonly localDrafts: Drafts;
   private readonly topics = new Map<string, Callbacks<[data: unknown, from: string, by: Sender]>>();
@@ -172,11 +157,8 @@ export class LiveStore implements Store, ConnectionListener {
   }
 
   transact(fn: (t: Transaction) => void, options: WriteOptions = {}): Sent {
-    return (
-      this.writing.write('local', options, (check) =>
-        this.loaded.core.edit((writer) => this.writing.body(writer).run(fn), check),
-      )?.sent ?? this.writing.noOp()
-    );
+    const edit = (writer: Writer): void => this.writing.body(writer).run(fn);
+    return this.write({ origin: 'local', options, edit })?.sent ?? this.writing.noOp();
   }
 
   set(path: string, value: Tree, options: WriteOptions = {}): Sent {
@@ -240,15 +222,7 @@ export class LiveStore implements Store, ConnectionListener {
     this.topics.clear();
     this.rejected.clear();
     this.state('closed', undefined);
-    for (const callbacks of [
-      this.onStatus,
-      this.onRejected,
-      this.onContract,
-      this.writing.onWritten,
-      this.onCommits,
-      this.onOwn,
-      this.onRestored,
-    ])
+    for (const callbacks of [this.onStatus, this.onRejected, this.onContract, this.writing.onWritten, this.applied])
       callbacks.clear();
     this.loaded.core.close();
   }
@@ -257,13 +231,48 @@ export class LiveStore implements Store, ConnectionListener {
     return this.reported.connection === 'closed';
   }
 
+  // The interface for plugins.
+
+  get [PLUGIN_HOST](): PluginHost {
+    return this;
+  }
+
+  get model(): Contract {
+    return this.loaded.contract;
+  }
+
+  get timers(): Timers {
+    return this.platform.timers;
+  }
+
+  write(request: WriteRequest): WriteResult | undefined {
+    return this.writing.write(request);
+  }
+
+  onWritten(callback: (mutation: AddedMutation) => void): Unsubscribe {
+    return this.writing.onWritten.add(callback);
+  }
+
+  onCommits(callback: (commits: readonly ServerCommit[]) => void): Unsubscribe {
+    return this.applied.add(callback);
+  }
+
+  isOwn(commit: ServerCommit): boolean {
+    return isOf(commit, this.outbox.own);
+  }
+
+  atVersion(version: number, act: () => void): void {
+    this.waiting.push({ version, act });
+    this.runDue();
+  }
+
   // Interfaces for the store's own parts.
 
   get rights(): Rights {
     return new Rights(this.loaded, this.reported);
   }
 
-  added(): void {
+  flush(): void {
     this.connection.flush();
     if (this.onStatus.size > 0) this.onStatus.emit(this.status);
   }
@@ -272,11 +281,6 @@ export class LiveStore implements Store, ConnectionListener {
     const stepped = this.writing.guarded(fn);
     this.notify(stepped, () => ({ origin }));
     return stepped;
-  }
-
-  /** Marks the stores of this package for `internalsOf`. */
-  get [INTERNALS](): LiveStore {
-    return this;
   }
 
   // Called by the copy on the device.
@@ -299,8 +303,7 @@ export class LiveStore implements Store, ConnectionListener {
     });
     if (fresh.length > 0) {
       this.rebased(this.loaded.core.restore(pending), () => ({ origin: elsewhere ? 'remote' : 'load' }));
-      this.connection.flush();
-      this.onStatus.emit(this.status);
+      this.flush();
     }
     return fresh;
   }
@@ -317,8 +320,7 @@ export class LiveStore implements Store, ConnectionListener {
       if (!this.outbox.isElsewhere(id)) return;
       this.outbox.answer({ kind: 'no_op', id, version });
       this.rebased(this.loaded.core.receive([], [id]), () => ({ origin: 'rebase' }));
-      this.connection.flush();
-      this.onStatus.emit(this.status);
+      this.flush();
     });
   }
 
@@ -345,21 +347,14 @@ export class LiveStore implements Store, ConnectionListener {
     const { own } = this.outbox;
     const rebased = this.loaded.core.receive(this.source.select?.(commits, own) ?? commits, [], own);
     this.loaded.core.position.digest = digest;
-    this.onCommits.emit(commits);
-    for (const commit of commits) {
-      if (isOf(commit, own)) this.own(commit, commit.id!);
-      else if (commit.kind === 'rollback' || commit.kind === 'merge') this.onRestored.emit(commit);
-    }
+    this.applied.emit(commits);
+    for (const { id, v, skipped = [] } of commits.filter((commit) => isOf(commit, own)))
+      this.accept({ kind: 'committed', id: id!, version: v, skipped });
     this.rebased(rebased, aboutBatch(commits, own));
     this.runDue();
     this.onStatus.emit(this.status);
     this.source.keepCommits?.(text);
     this.reloading.trusted();
-  }
-
-  private own(commit: ServerCommit, id: Sent['id']): void {
-    this.onOwn.emit(commit);
-    this.accept({ kind: 'committed', id, version: commit.v, skipped: commit.skipped ?? [] });
   }
 
   /** Resolves a mutation and lists its skipped updates. Returns false if it was answered before. */
@@ -440,12 +435,6 @@ export class LiveStore implements Store, ConnectionListener {
     this.subscriptions.renew(about);
     this.localDrafts.update(new Map());
     this.onContract.emit(this.loaded.contract.hash);
-  }
-
-  /** Calls `act` as soon as the changefeed has reached a version. */
-  atVersion(version: number, act: () => void): void {
-    this.waiting.push({ version, act });
-    this.runDue();
   }
 
   private runDue(): void {

@@ -1,9 +1,6 @@
-/**
- * The write path of the client: applies one edit at a time, validates it and adds it to the outbox before subscribers
- * are called.
- */
+/** The write path of the client. Every edit and every saved draft passes through `WritePath.write`, one at a time. */
 import type { Outcome, Sent, WriteOptions, MutationId } from '../api.js';
-import type { Change, Check, EditResult, Writer } from '../core/core-types.js';
+import type { Change, Check, DraftId, EditResult, Writer } from '../core/core-types.js';
 import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
 import { withPaths } from '../paths/error-paths.js';
@@ -18,14 +15,44 @@ import type { Rights } from './rights.js';
 import type { SharedRevision } from '../sync/revision.js';
 import { TransactionBody, asStoreError } from './transaction.js';
 
+/** An edit to apply below all drafts and to send as one mutation. */
+export interface WriteRequest {
+  /** Undo records `local` edits as steps. If the server rejects an `undo` edit, it is not listed in `store.rejected`. */
+  origin: 'local' | 'undo';
+  /** Read after `edit` has run, so that it can add expectations. */
+  options: WriteOptions;
+  /** Changes the rows. */
+  edit(writer: Writer): void;
+  /** Chooses the order in which the server applies the changes. */
+  arrange?(changes: Change[]): Change[];
+}
+
+/** A draft to send as one mutation. */
+interface SaveRequest {
+  origin: 'draft';
+  options: WriteOptions;
+  draft: DraftId;
+  /** Stored with the mutation, so that other windows and later pages know that the draft is closed. */
+  revision: SharedRevision | undefined;
+  /** Called as soon as the draft is closed, before any subscriber. */
+  closed(): void;
+}
+
+/** A mutation that was applied and is being sent. */
+export interface WriteResult {
+  sent: Sent;
+  /** Its net changes. */
+  changes: Change[];
+}
+
 /** What writing needs from its store. */
 export interface WritingHost {
   readonly loaded: LoadedProject;
   readonly closed: boolean;
   readonly rights: Rights;
   readonly platform: Pick<Platform, 'randomHex'>;
-  /** The outbox has a new mutation to send. */
-  added(): void;
+  /** Sends the mutations that wait in the outbox, and reports their number in the status. */
+  flush(): void;
   /** Notifies subscribers of an edit. */
   notify(edited: EditResult, about: DescribeChange): void;
 }
@@ -40,42 +67,59 @@ export class WritePath {
     private readonly outbox: Outbox,
   ) {}
 
-  /**
-   * The message is encoded while the edit can still be rolled back, so a mutation that cannot be sent leaves no
-   * changes. `draft`: the one that this closes.
-   */
-  write(
-    origin: AddedMutation['origin'],
-    options: WriteOptions,
-    edit: (check: Check) => EditResult,
-    draft?: SharedRevision,
-  ): { sent: Sent; changes: Change[] } | undefined {
+  /** Returns undefined if nothing has changed. If it throws, the rows are unchanged and a draft stays open. */
+  write(request: WriteRequest | SaveRequest): WriteResult | undefined {
+    const { origin, options } = request;
+    const isDraft = origin === 'draft';
     this.mustBeWritable(options);
-    const {
-      rights,
-      loaded: { core, contract, validator, db },
-    } = this.host;
+    const { core, contract } = this.host.loaded;
+
+    // 1. Apply the edit in a savepoint. Validate and encode it there, so that an error still rolls it back.
     let body: string | undefined;
+    const validateAndEncode: Check = ({ changes, touched }) => {
+      const arranged = isDraft ? changes : (request.arrange?.(changes) ?? changes);
+      this.validate({ changes: arranged, touched });
+      if (arranged.length > 0 || options.expect?.length)
+        body = textOf(pushBody(contract.stamp, arranged, core.tables, options));
+    };
     const edited = this.guarded(() =>
-      edit(({ changes, touched }) => {
-        rights.check(changes);
-        validator.check(db, touched);
-        if (changes.length > 0 || options.expect?.length)
-          body = textOf(pushBody(contract.stamp, changes, core.tables, options));
-      }),
+      isDraft
+        ? core.saveDraft(request.draft, validateAndEncode)
+        : core.edit((writer) => request.edit(writer), validateAndEncode),
     );
+    if (isDraft) request.closed();
     const { changes } = edited;
     const source = { origin, ...defined({ tag: options.tag }) };
-    const sent = body === undefined ? undefined : this.send(body, changes, options, origin === 'undo', draft);
-    if (sent !== undefined) this.onWritten.emit({ ...source, id: sent.id, changes });
+    if (body === undefined) {
+      // There is nothing to send, but a draft may have been closed or applied again.
+      this.host.notify(edited, () => source);
+      return undefined;
+    }
+
+    // 2. Keep it until the server answers: the outbox stores and resends it, and the core reapplies it after each commit.
+    const sent = this.outbox.add(body, origin === 'undo', isDraft ? request.revision : undefined);
+    core.addPending(sent.id, changes, { missing: options.missing, order: this.outbox.order });
+
+    // 3. Send it.
+    this.host.flush();
+
+    // 4. Tell plugins and subscribers. This comes last, so that the mutations that subscribers write follow this one.
+    this.onWritten.emit({ ...source, id: sent.id, changes });
     this.host.notify(edited, () => source);
-    return sent && { sent, changes };
+    return { sent, changes };
+  }
+
+  /** Throws StoreError if the server would reject an edit that was just applied. */
+  validate({ changes, touched }: EditResult): void {
+    const { rights, loaded } = this.host;
+    rights.check(changes);
+    loaded.validator.check(loaded.db, touched);
   }
 
   call(name: string, args: Record<string, unknown>): Sent {
     this.mustBeWritable();
     const sent = this.outbox.add(textOf({ call: name, args }));
-    this.host.added();
+    this.host.flush();
     return sent;
   }
 
@@ -114,19 +158,6 @@ export class WritePath {
 
   mustBeOpen(): void {
     if (this.host.closed) throw new StoreError('closed', 'the store is closed');
-  }
-
-  private send(
-    body: string,
-    changes: Change[],
-    { missing }: WriteOptions,
-    undo: boolean,
-    draft: SharedRevision | undefined,
-  ): Sent {
-    const sent = this.outbox.add(body, undo, draft);
-    this.host.loaded.core.addPending(sent.id, changes, { missing, order: this.outbox.order });
-    this.host.added();
-    return sent;
   }
 
   private withPaths(error: unknown): unknown {

@@ -9,7 +9,7 @@ import type { Table } from '../contract/model.js';
 import type { Cell, DraftId } from '../core/core-types.js';
 import { invalid } from '../errors.js';
 import type { LeafPlace } from '../paths/place.js';
-import type { StoreInternals } from '../store/internals.js';
+import type { PluginHost } from '../store/plugin-host.js';
 import { firstUpdate, readContent } from './content.js';
 import { TextStructure } from './structure.js';
 
@@ -32,7 +32,7 @@ export class Replica {
 
   /** `gc`: whether the document discards deleted text. `kind`: by default, the first one that the contract declares. */
   constructor(
-    private readonly internals: StoreInternals,
+    private readonly host: PluginHost,
     private readonly path: string,
     private readonly gc = true,
     private kind?: string,
@@ -42,7 +42,7 @@ export class Replica {
 
   /** undefined if the contract has no property at the path. */
   get place(): LeafPlace | undefined {
-    const place = this.internals.loaded.findOrWarn(this.path);
+    const place = this.host.loaded.findOrWarn(this.path);
     return place?.kind === 'leaf' ? place : undefined;
   }
 
@@ -133,7 +133,7 @@ export class Replica {
     const {
       place,
       table,
-      internals: {
+      host: {
         loaded: { db, core },
       },
     } = this;

@@ -9,7 +9,7 @@ import { newId } from '../lists/move.js';
 import type { LeafPlace } from '../paths/place.js';
 import { Callbacks } from '../callbacks.js';
 import type { LocalDraft } from '../drafts/draft.js';
-import { internalsOf, type StoreInternals } from '../store/internals.js';
+import { pluginHost, type PluginHost } from '../store/plugin-host.js';
 import { compactedId, readContent, writeContent } from './content.js';
 import { droppedNodes, isAutomatic, liveItem, type DroppedNode } from './editor-updates.js';
 import { Replica } from './replica.js';
@@ -73,7 +73,7 @@ export function openText<P = Registered, K extends string = string>(
 
 export class OpenText implements SharedText {
   readOnly = true;
-  private readonly internals: StoreInternals;
+  private readonly host: PluginHost;
   private readonly replica: Replica;
   private readonly undo: TextUndo;
   private readonly unsent: UnsentTyping;
@@ -106,8 +106,8 @@ export class OpenText implements SharedText {
     private readonly options: TextOptions,
     kind?: 'plain',
   ) {
-    this.internals = internalsOf(store);
-    this.replica = new Replica(this.internals, path, true, kind);
+    this.host = pluginHost(store);
+    this.replica = new Replica(this.host, path, true, kind);
     this.undo = textUndoOf(store);
     this.unsent = unsentTypingOf(store);
     this.unknownAttributes = options.schema && new UnknownAttributes(options.schema);
@@ -118,7 +118,7 @@ export class OpenText implements SharedText {
     this.cleanup = [
       store.on('status', () => this.refresh()),
       store.on('drafts', () => this.refresh()),
-      this.internals.onCommits((commits) => {
+      this.host.onCommits((commits) => {
         this.isDiscardedByServer ||= commits.some(({ tag }) => tag === DISCARD_TAG);
       }),
     ];
@@ -237,7 +237,7 @@ export class OpenText implements SharedText {
     this.status = { version, pending };
     const { replica, readOnly, drafts, dropped, isDiscardedByServer } = this;
     const { doc } = replica;
-    const past = pastOverlays.get(this.internals.drafts);
+    const past = pastOverlays.get(this.host.localDrafts);
     this.isDiscardedByServer = false;
     if (this.store.status.connection !== 'closed')
       this.exclusively(() => replica.refresh(past === undefined ? drafts.map(({ core }) => core) : [past]));

@@ -6,7 +6,7 @@ import type { Change } from '../core/core-types.js';
 import { newId } from '../lists/move.js';
 import { memo } from '../memo.js';
 import { rowPath } from '../paths/build-paths.js';
-import { internalsOf, type StoreInternals } from '../store/internals.js';
+import { pluginHost, type PluginHost } from '../store/plugin-host.js';
 import { textUndos } from '../undo/plan.js';
 import { plainOf, readContent, richOf } from './content.js';
 import { Replica } from './replica.js';
@@ -16,19 +16,19 @@ import { cellPath } from '../store/cells.js';
 const MAX_REPLICAS = 200;
 
 export function textUndoOf(store: Store): TextUndo {
-  return memo(textUndos, store, () => new TextUndo(internalsOf(store))) as TextUndo;
+  return memo(textUndos, store, () => new TextUndo(pluginHost(store))) as TextUndo;
 }
 
 export class TextUndo {
   private readonly replicas = new Map<string, Replica>();
 
-  constructor(private readonly internals: StoreInternals) {}
+  constructor(private readonly host: PluginHost) {}
 
   /** The current text with its deleted letters. Call it before each edit, because the server discards them. */
   replica(path: string): Replica {
-    const currentPath = (each: string): string => this.internals.loaded.find(each)?.path ?? each;
+    const currentPath = (each: string): string => this.host.loaded.find(each)?.path ?? each;
     const cacheKey = [...this.replicas.keys()].findLast((each) => currentPath(each) === currentPath(path)) ?? path;
-    const replica = this.replicas.get(cacheKey) ?? new Replica(this.internals, path, false);
+    const replica = this.replicas.get(cacheKey) ?? new Replica(this.host, path, false);
     this.replicas.delete(cacheKey);
     this.replicas.set(cacheKey, replica);
     if (this.replicas.size > MAX_REPLICAS) this.replicas.delete(this.replicas.keys().next().value!);
@@ -38,7 +38,7 @@ export class TextUndo {
 
   /** Adapts the changes that reverse a step. */
   adapt(changes: readonly Change[]): Change[] {
-    const { contract } = this.internals.loaded;
+    const { contract } = this.host.loaded;
     const texts = new Map<string, Change[]>();
     const others = changes.filter((change) => {
       const table = contract.tables.get(change[1]);

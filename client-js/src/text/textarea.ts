@@ -3,7 +3,7 @@ import * as Y from 'yjs';
 import type { Registered, Store, Unsubscribe } from '../api.js';
 import { sqlOf } from '../contract/contract-schema.js';
 import { invalid } from '../errors.js';
-import { leafAt } from '../store/internals.js';
+import { leafAt } from '../store/plugin-host.js';
 import { plainOf, replaceText } from './content.js';
 import { OpenText, type TextOptions, type TextPath } from './shared-text.js';
 

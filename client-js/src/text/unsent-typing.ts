@@ -6,7 +6,7 @@ import type { Operation } from '../core/core-types.js';
 import { memo } from '../memo.js';
 import { rowPath } from '../paths/build-paths.js';
 import type { LeafPlace } from '../paths/place.js';
-import { internalsOf, type StoreInternals } from '../store/internals.js';
+import { pluginHost, type PluginHost } from '../store/plugin-host.js';
 import { mutationOf, operationOf, type Mutation, idOf } from '../store/rejected.js';
 import { readContent } from './content.js';
 import type { Replica } from './replica.js';
@@ -47,14 +47,14 @@ export function unsentTypingOf(store: Store): UnsentTyping {
 
 /** Follows the unanswered updates of all windows and earlier pages of the user. */
 export class UnsentTyping {
-  private readonly internals: StoreInternals;
+  private readonly host: PluginHost;
   private readonly texts = new Map<string, Typing>();
   /** The ids of the unanswered and the rejected mutations at the last check. */
   private seenIds = new Set<string>();
   private status = { version: 0, pending: 0 };
 
   constructor(private readonly store: Store) {
-    this.internals = internalsOf(store);
+    this.host = pluginHost(store);
     textUndoOf(store);
     store.on('status', () => this.check());
     this.check();
@@ -67,11 +67,7 @@ export class UnsentTyping {
 
   /** Lists a text as a write of its property. Without a `reason`, the state of the text explains it. */
   reportLost({ table, key, node, path }: LeafPlace, value: string, id: string, reason = this.reasonAt(path)): void {
-    this.internals.drafts.host.rejected.add(
-      { changes: [['u', table.name, encodeKey(key), { [node.column]: value }]] },
-      reason,
-      id,
-    );
+    this.host.rejected.add({ changes: [['u', table.name, encodeKey(key), { [node.column]: value }]] }, reason, id);
   }
 
   private reasonAt(path: string): Rejection {
@@ -97,10 +93,7 @@ export class UnsentTyping {
     const isRemote = version !== this.status.version || pending < this.status.pending;
     this.status = { version, pending };
     const waiting = new Map(
-      this.internals
-        .pending()
-        .filter(({ undo }) => !undo)
-        .map(({ id, body }) => [idOf(id), body]),
+      this.host.outbox.stored.filter(({ undo }) => !undo).map(({ id, body }) => [idOf(id), body]),
     );
     for (const { id, mutation } of rejected.list) if (!this.seenIds.has(id)) this.add(id, mutation);
     for (const [id, body] of waiting) if (!this.seenIds.has(id)) this.add(id, mutationOf(body));
@@ -119,7 +112,7 @@ export class UnsentTyping {
   }
 
   private add(id: string, { changes = [], contract }: Mutation): void {
-    const { loaded } = this.internals;
+    const { loaded } = this.host;
     const inserts = changes.filter(([op, table]) => op === 'i' && table.endsWith('._updates')).map(operationOf);
     for (const insert of inserts.filter(([, , , cells]) => !cells?.compacted)) {
       const table = loaded.contract.tables.get(loaded.present(contract)(insert)[1]);
@@ -148,7 +141,7 @@ export class UnsentTyping {
 
   /** Of updates that were never seen in the text, only the inserted characters are known. They are appended. */
   private reportUnseen({ updates, place }: Typing, { value }: Replica, rejectedIds: ReadonlySet<string>): void {
-    const { loaded } = this.internals;
+    const { loaded } = this.host;
     const { core } = loaded;
     const isStored = ([, table, key]: Operation): boolean =>
       core.tables.has(table) && core.row(table, key) !== undefined;

@@ -9,7 +9,7 @@ import type { Change, ServerCommit, MutationId } from '../core/core-types.js';
 import { StoreError } from '../errors.js';
 import { changedPaths } from '../paths/build-paths.js';
 import { Callbacks } from '../callbacks.js';
-import { internalsOf, type StoreInternals } from '../store/internals.js';
+import { pluginHost, type PluginHost } from '../store/plugin-host.js';
 import { Throttle } from '../store/throttle.js';
 import { on } from '../sync/platform.js';
 import {
@@ -48,7 +48,7 @@ type RejectedOutcome = Extract<Outcome, { kind: 'rejected' }>;
 
 /** Starts recording the changes made through the store. Call it once for each store. */
 export function createUndoManager(store: Store, options: UndoOptions = {}): UndoManager {
-  return new UndoHistory(store, internalsOf(store), options);
+  return new UndoHistory(store, pluginHost(store), options);
 }
 
 class UndoHistory implements UndoManager {
@@ -72,18 +72,15 @@ class UndoHistory implements UndoManager {
 
   constructor(
     private readonly store: Store,
-    private readonly internals: StoreInternals,
+    private readonly host: PluginHost,
     private readonly options: UndoOptions,
   ) {
-    const { channel, timers } = internals;
+    const { channel, timers } = host;
     if (channel?.steps) this.replace(channel.steps);
     this.persistThrottle = new Throttle(timers, PERSIST_INTERVAL_MS, () => this.persist());
     this.cleanup = [
-      internals.onWritten((written) => this.onLocalWrite(written)),
-      internals.onOwn((commit) => this.onCommit(commit)),
-      internals.onRestored((commit) => {
-        this.restored = commit;
-      }),
+      host.onWritten((written) => this.onLocalWrite(written)),
+      host.onCommits((commits) => commits.forEach((commit) => this.onCommit(commit))),
       store.on('rejected', (outcome) => this.onRejected(outcome)),
       store.on('contract', () => this.schedulePersist()),
       ...(channel
@@ -127,7 +124,7 @@ class UndoHistory implements UndoManager {
 
   adopt(version: number): Promise<boolean> {
     return new Promise((resolve) =>
-      this.internals.atVersion(version, () => {
+      this.host.atVersion(version, () => {
         const commit = this.restored?.v === version ? this.restored : undefined;
         if (commit?.id !== undefined) {
           this.stopCapturing();
@@ -190,7 +187,7 @@ class UndoHistory implements UndoManager {
    * `at`: where to insert the new step.
    */
   private revertStep(step: Step, to: StackName, at = this[to].length): UndoResult {
-    const { contract, core } = this.internals.loaded;
+    const { contract, core } = this.host.loaded;
     const isCurrent = step.writes.every((write) => isFor(write, contract));
     const invalid: SkippedChange[] = [];
     const reversed = reverse(step, contract).map((change) =>
@@ -202,15 +199,16 @@ class UndoHistory implements UndoManager {
       let planned: UndoPlan = { operations: [], expect: [], skipped: [] };
       try {
         const options = { missing: 'skip' as const, expect: planned.expect, ...tagged(step) };
-        const mutated = this.internals.mutate(
+        const mutated = this.host.write({
+          origin: 'undo',
           options,
-          (writer) => {
+          edit: (writer) => {
             planned = plan(contract, changes, core, new Set(excluded.keys()));
             options.expect = planned.expect;
             if (planned.operations.length > 0) writer.applyAll(planned.operations);
           },
-          (applied) => effectsLast(contract, core, applied),
-        );
+          arrange: (applied) => effectsLast(contract, core, applied),
+        });
         let confirmed = Promise.resolve(false);
         if (mutated !== undefined) {
           const inverse = this.inverseStep(step, mutated.sent.id, mutated.changes);
@@ -234,8 +232,8 @@ class UndoHistory implements UndoManager {
   private inverseStep(original: Step, id: MutationId, changes: Change[]): Step {
     return {
       ...tagged(original),
-      at: this.internals.timers.elapsed(),
-      writes: [{ id, changes, contract: this.internals.loaded.contract }],
+      at: this.host.timers.elapsed(),
+      writes: [{ id, changes, contract: this.host.model }],
       reverses: original,
     };
   }
@@ -273,40 +271,40 @@ class UndoHistory implements UndoManager {
   }
 
   private broadcast(message: UndoMessage): void {
-    this.internals.channel?.broadcast(TOPIC, message);
+    this.host.channel?.broadcast(TOPIC, message);
   }
 
   private broadcastSteps(): void {
-    if (this.internals.channel) this.broadcast({ type: 'steps', text: this.encoded });
+    if (this.host.channel) this.broadcast({ type: 'steps', text: this.encoded });
   }
 
   private schedulePersist(): void {
     this.isStored = false;
-    if (this.internals.channel) this.persistThrottle.soon();
+    if (this.host.channel) this.persistThrottle.soon();
   }
 
   private persist(): void {
-    if (!this.isStored) this.internals.channel?.keepSteps(this.encoded);
+    if (!this.isStored) this.host.channel?.keepSteps(this.encoded);
     this.isStored = true;
   }
 
   private get encoded(): string {
-    return encode({ undos: this.undos, redos: this.redos }, this.internals.loaded);
+    return encode({ undos: this.undos, redos: this.redos }, this.host.loaded);
   }
 
   private replace(steps: string): void {
-    ({ undos: this.undos, redos: this.redos } = decode(steps, this.internals.loaded.contract));
+    ({ undos: this.undos, redos: this.redos } = decode(steps, this.host.model));
   }
 
   private encode(changes: readonly Change[]): WireChange[] {
-    const { tables } = this.internals.loaded.core;
+    const { tables } = this.host.loaded.core;
     return changes.map((change) => encodeChange(change, tables.get(change[1])?.types ?? new Map()));
   }
 
   private record({ id, tag, changes }: AddedMutation): void {
     if (changes.length === 0) return;
-    const now = this.internals.timers.elapsed();
-    const write = { id, changes, contract: this.internals.loaded.contract };
+    const now = this.host.timers.elapsed();
+    const write = { id, changes, contract: this.host.model };
     const openStep =
       this.grouping === undefined
         ? this.stepToExtend(tag, now)
@@ -335,13 +333,18 @@ class UndoHistory implements UndoManager {
     return follows ? last : undefined;
   }
 
+  private onCommit(commit: ServerCommit): void {
+    if (this.host.isOwn(commit)) this.onOwnCommit(commit);
+    else if (commit.kind === 'rollback' || commit.kind === 'merge') this.restored = commit;
+  }
+
   /** The changes of a server function are known only when its commit arrives. They form a normal step. */
-  private onCommit({ id, kind, changes, tag }: ServerCommit): void {
+  private onOwnCommit({ id, kind, changes, tag }: ServerCommit): void {
     if (id === undefined) return;
     if (kind === 'call')
       this.record({ id, origin: 'local', changes: netInOrder(changes), ...(tag === undefined ? {} : { tag }) });
     else {
-      confirm([...this.undos, ...this.redos], id, changes, this.internals.loaded.contract);
+      confirm([...this.undos, ...this.redos], id, changes, this.host.model);
       this.schedulePersist();
     }
   }
@@ -378,9 +381,7 @@ class UndoHistory implements UndoManager {
       this.kept.add(original);
       return this.notify(
         this.describeSkipped(
-          reverse(original, this.internals.loaded.contract).map(
-            (change): SkippedChange => ({ change, reason: 'rejected' }),
-          ),
+          reverse(original, this.host.model).map((change): SkippedChange => ({ change, reason: 'rejected' })),
           new Map(),
         ),
       );
@@ -400,7 +401,7 @@ class UndoHistory implements UndoManager {
   }
 
   private paths(changes: readonly Change[]): string[] {
-    return changedPaths(this.internals.loaded.contract, changes);
+    return changedPaths(this.host.model, changes);
   }
 
   private notify(late: SkippedPath[] = []): void {

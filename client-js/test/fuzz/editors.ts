@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import type { Draft, Store, Tree, Transaction, UndoManager } from '../../src/api.js';
 import { keyText } from '../../src/capture/wire.js';
 import type { Change } from '../../src/core/core-types.js';
-import { internalsOf } from '../../src/store/internals.js';
+import { pluginHost } from '../../src/store/plugin-host.js';
 import { createUndoManager } from '../../src/undo/undo.js';
 import { ENGINES } from '../engines.js';
 import { FakeServer } from '../fake/server.js';
@@ -71,7 +71,7 @@ export function createEditor(store: Store, stats: Scenario['stats']): Editor {
   };
   editor.undo.subscribe((late) => (stats.late += late.length));
   store.on('rejected', () => stats.rejected++);
-  internalsOf(store).onWritten(({ id: [client, counter], origin, changes }) => {
+  pluginHost(store).onWritten(({ id: [client, counter], origin, changes }) => {
     if (origin === 'undo') editor.undos.add(`${client} ${counter}`);
     else for (const change of changes) Object.values(change[4] ?? {}).forEach((value) => editor.replaced.add(value));
   });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { WireChange } from '../../src/capture/wire.js';
-import { internalsOf } from '../../src/store/internals.js';
+import { pluginHost } from '../../src/store/plugin-host.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
@@ -72,11 +72,7 @@ describe('an edit that the server rejects', () => {
     const server = createServer();
     const store = await connectStore(server);
     const changes = [['i', 'annotation', ['b1'], { name: 'New', removed: 'typed', x: 'far' }]] as WireChange[];
-    internalsOf(store).drafts.host.rejected.add(
-      { changes },
-      { code: 'contract_changed', message: '', errors: [] },
-      'old',
-    );
+    pluginHost(store).rejected.add({ changes }, { code: 'contract_changed', message: '', errors: [] }, 'old');
     const draft = store.rejected.edit('old');
     expect(draft.lost.map(({ value }) => value)).toEqual(['typed', 'far']);
     await draft.save()!.confirmed;
