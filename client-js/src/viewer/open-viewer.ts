@@ -87,13 +87,14 @@ async function sourceOf(
 
 function pollForSnapshots(viewer: LazyViewer, seconds: number, { timers }: Platform, seen: () => boolean): void {
   if (seconds <= 0) return;
-  const schedule = (): void => {
-    viewer.stopPolling = timers.after(seconds * 1000, () => {
-      if (seen()) void viewer.checkForNewer();
-      if (!viewer.closed) schedule();
-    });
+  const poll = (): void => {
+    cancel = timers.after(seconds * 1000, poll);
+    if (seen()) void viewer.checkForNewer();
   };
-  schedule();
+  let cancel = timers.after(seconds * 1000, poll);
+  viewer.on('status', ({ connection }) => {
+    if (connection === 'closed') cancel();
+  });
 }
 
 /**

@@ -42,8 +42,6 @@ export class LazyViewer implements Viewer {
   private renewing: Promise<void> | undefined;
   /** Set when the snapshot is no longer available: the number of requests at that time. */
   private lostAtRequest: number | undefined;
-  /** Set by `open-viewer.ts`. Stops the checks for newer snapshots. */
-  stopPolling: () => void = () => undefined;
 
   constructor(
     public snapshot: Snapshot,
@@ -153,7 +151,6 @@ export class LazyViewer implements Viewer {
 
   close(): void {
     if (this.closed) return;
-    this.stopPolling();
     this.setConnection('closed');
     this.calls.end(new StoreError('closed', 'the viewer is closed'));
     for (const callbacks of [this.onStatus, this.onNewer, this.onTraffic, this.onContract]) callbacks.clear();
