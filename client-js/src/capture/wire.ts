@@ -23,7 +23,7 @@ export function row(cells: Iterable<readonly [string, Cell]> = []): Row {
   return made;
 }
 
-/** `type` distinguishes 3 from 3.0. Only ANY columns can hold both. */
+/** Encodes a value as JSON for the server. `type` distinguishes 3 from 3.0. Only ANY columns can hold both. */
 export function encodeValue(cell: Cell, type: ColumnType = 'ANY'): Json {
   if (cell === null || typeof cell === 'string' || typeof cell === 'boolean') return cell;
   if (cell instanceof Real) return type === 'REAL' ? cell.value : { $r: cell.value };
@@ -32,6 +32,7 @@ export function encodeValue(cell: Cell, type: ColumnType = 'ANY'): Json {
   return { $b: toBase64(cell) };
 }
 
+/** Decodes a value from the server's JSON. Throws if it is malformed. */
 export function decodeValue(json: unknown): Cell {
   if (json === null || typeof json === 'string') return json;
   if (typeof json === 'boolean') return json ? 1 : 0;

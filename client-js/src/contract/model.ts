@@ -70,6 +70,7 @@ export interface List {
 
 export type Node = Leaf | Branch | List;
 
+/** A table of the database: a top-level list, a singleton or a nested list. */
 export interface Table {
   name: string;
   singleton: boolean;
@@ -120,6 +121,7 @@ export interface ContractChange {
   names: NameChanges;
 }
 
+/** A contract and the tables in which it is stored. */
 export interface Contract {
   hash: string;
   /** The hash, `@` and the version since which the project has this contract. It may have had the same one before. */

@@ -29,6 +29,7 @@ const TEXT_UPDATES: ResolvedSchema = {
   },
 };
 
+/** Finds the tables of a contract document. `changes` lets `renamed` and `tableSince` follow earlier names. */
 export function readContract(document: Schema, hash: string, changes: readonly ContractChange[] = []): Contract {
   const reader = new Reader(new Document(document));
   const former = new Map(

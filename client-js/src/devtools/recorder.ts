@@ -2,7 +2,7 @@
 import type { Store } from '../api.js';
 import type { Operation, Row } from '../core/core-types.js';
 import { Real } from '../engine/types.js';
-import { names, rowPath } from '../paths/build-paths.js';
+import { columnSegments, rowPath } from '../paths/build-paths.js';
 import { pluginHost, type PluginHost } from '../store/plugin-host.js';
 import { mutationOf, operationOf } from '../store/rejected.js';
 
@@ -98,7 +98,7 @@ export class Recorder {
     return Object.entries(values ?? {})
       .map(
         ([column, value]) =>
-          `${[path, ...names(column)].join('/')}: ${old && column in old ? `${preview(old[column])} → ` : ''}${preview(value)}`,
+          `${[path, ...columnSegments(column)].join('/')}: ${old && column in old ? `${preview(old[column])} → ` : ''}${preview(value)}`,
       )
       .join('\n');
   }

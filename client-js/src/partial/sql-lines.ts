@@ -2,6 +2,7 @@
 import type { Json } from '../capture/wire.js';
 import { StoreError } from '../errors.js';
 
+/** The media type to accept for `readSqlLines`. */
 export const NDJSON = 'application/x-ndjson';
 
 /** `rows`: for each statement. */
@@ -12,6 +13,7 @@ export interface SqlRows {
 
 type Line = Json[] | { version?: number; rows?: number; error?: { code: string; message: string } };
 
+/** Reads the answer to this many SQL statements. Rejects with StoreError if one has failed or rows are missing. */
 export async function readSqlLines(response: Response, statements: number): Promise<SqlRows> {
   const result: SqlRows = { version: 0, rows: [] };
   let rows: Json[][] = [];

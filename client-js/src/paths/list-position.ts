@@ -29,6 +29,7 @@ export function maxOrderLength({ order, root }: Table): number | undefined {
   return root.leaves.find((leaf) => leaf.column === order)?.schema.maxLength as number | undefined;
 }
 
+/** The value of a column, such as `font.size`, in the tree of a row. */
 export function valueAt(item: Tree | undefined, column: string): Tree | undefined {
   return column.split('.').reduce<Tree | undefined>((inner, name) => (isObject(inner) ? inner[name] : undefined), item);
 }

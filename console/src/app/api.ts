@@ -1,7 +1,7 @@
 /** Requests to the server. /openapi.json describes the responses. */
 import { QueryClient, useQuery } from '@tanstack/react-query';
 import type { ValidationError, Value } from 'sharelite';
-import { decodeValue, encodeValue, NDJSON, readSqlLines, Real } from './clientInternals';
+import { decodeValue, encodeValue, NDJSON, readSqlLines, Real } from 'sharelite/tables';
 import { token } from './state';
 import { t } from './text';
 

@@ -1,6 +1,6 @@
 import { useState } from 'react';
 import type { Tree } from 'sharelite';
-import type { Leaf, Table } from '../app/clientInternals';
+import type { Leaf, Table } from 'sharelite/tables';
 import { t } from '../app/text';
 import { ValueText } from '../data/Cell';
 import { useReference } from '../data/Input';

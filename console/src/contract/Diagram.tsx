@@ -1,6 +1,6 @@
 import dagre from '@dagrejs/dagre';
 import { useLayoutEffect, useMemo, useRef, useState } from 'react';
-import type { Table } from '../app/clientInternals';
+import type { Table } from 'sharelite/tables';
 import { href } from '../app/route';
 import { t } from '../app/text';
 import { inDisplayOrder, typeName } from '../data/values';

@@ -1,7 +1,7 @@
 import { useRef } from 'react';
 import type { Key, Tree } from 'sharelite';
+import { quoted, showLeaf, type Leaf, type Table } from 'sharelite/tables';
 import { readValue, saveFile } from '../app/api';
-import { quoted, toBase64, type Leaf, type Table } from '../app/clientInternals';
 import { formatBytes, t } from '../app/text';
 import { useProject } from '../project/context';
 import { IconButton } from '../ui/Icon';
@@ -59,7 +59,7 @@ export function Binary({ table, leaf, size, stored, onUpload, tabIndex }: Props)
         }),
       );
     const bytes = new Uint8Array(await file.arrayBuffer());
-    await onUpload!(leaf.form === 'base64' ? toBase64(bytes) : bytes);
+    await onUpload!(showLeaf(leaf, bytes)!);
   };
   return (
     <span className="binary">

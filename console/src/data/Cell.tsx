@@ -1,7 +1,7 @@
 import { useRef, useState, type KeyboardEvent } from 'react';
 import type { Tree, Value } from 'sharelite';
 import type { ErrorLike } from 'sharelite/zh';
-import type { Leaf, PartialStore, Table } from '../app/clientInternals';
+import type { Leaf, PartialStore, Table } from 'sharelite/tables';
 import { fieldError, t } from '../app/text';
 import { useProject } from '../project/context';
 import { attempt, notify, notifyError } from '../ui/messages';

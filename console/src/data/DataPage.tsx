@@ -1,5 +1,5 @@
 import { useEffect, useRef, useState } from 'react';
-import { tableOf, type Table } from '../app/clientInternals';
+import { tableOf, type Table } from 'sharelite/tables';
 import { href, route, setQuery } from '../app/route';
 import { t } from '../app/text';
 import { useProject, type Schema } from '../project/context';

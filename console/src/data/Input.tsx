@@ -1,8 +1,8 @@
 import { keepPreviousData, useQuery } from '@tanstack/react-query';
 import { useId, type HTMLAttributes } from 'react';
 import type { Tree } from 'sharelite';
+import { quoted, type Leaf, type Table } from 'sharelite/tables';
 import { runSql } from '../app/api';
-import { quoted, type Leaf, type Table } from '../app/clientInternals';
 import { useProject, type Reference } from '../project/context';
 import { combine, condition, fromTable } from './rows';
 import { isBoolean, isNumeric, toText } from './values';

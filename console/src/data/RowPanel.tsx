@@ -4,16 +4,8 @@ import { StoreError, type Key, type Tree, type ValidationError } from 'sharelite
 import type { Field as BoundField } from 'sharelite/forms';
 import { useField } from 'sharelite/forms/react';
 import { DraftProvider, StoreProvider, useDraft, useRow } from 'sharelite/react';
+import { listPath, pointerOf, quoted, type Branch, type Leaf, type PartialStore, type Table } from 'sharelite/tables';
 import { runSql } from '../app/api';
-import {
-  listPath,
-  pointerOf,
-  quoted,
-  type Branch,
-  type Leaf,
-  type PartialStore,
-  type Table,
-} from '../app/clientInternals';
 import { fieldError, t } from '../app/text';
 import { RowHistory } from '../history/changes';
 import { useProject } from '../project/context';

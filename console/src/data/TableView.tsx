@@ -1,6 +1,6 @@
 import { Fragment, useMemo, useState, type ReactNode } from 'react';
 import type { Key } from 'sharelite';
-import { listPath, valueAt, type Leaf, type Table } from '../app/clientInternals';
+import { listPath, valueAt, type Leaf, type Table } from 'sharelite/tables';
 import { t } from '../app/text';
 import { useProject } from '../project/context';
 import { DialogButton } from '../ui/Dialog';

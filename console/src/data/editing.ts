@@ -1,16 +1,9 @@
 /** Edits of rows. Each first loads the rows that the store needs for it. */
 import { useEffect, useReducer, useState, useSyncExternalStore } from 'react';
 import type { Key, Tree, Value } from 'sharelite';
+import type { Operation } from 'sharelite/plugin';
+import { quoted, rowPath, valueAt, type Leaf, type PartialStore, type Table } from 'sharelite/tables';
 import { runSql, type Statement } from '../app/api';
-import {
-  quoted,
-  rowPath,
-  valueAt,
-  type Leaf,
-  type Operation,
-  type PartialStore,
-  type Table,
-} from '../app/clientInternals';
 import { t } from '../app/text';
 import { useProject, type Schema } from '../project/context';
 import { propertyPath } from './values';

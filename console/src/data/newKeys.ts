@@ -1,6 +1,6 @@
 /** Random keys for new rows, in the formats of server/transfer/new_keys.py. */
 import { newId } from 'sharelite';
-import type { Leaf } from '../app/clientInternals';
+import type { Leaf } from 'sharelite/tables';
 
 /** Version 4 (RFC 9562 section 5.4). Pages that are served without TLS have no `crypto.randomUUID`. */
 function newUuid(): string {

@@ -1,8 +1,8 @@
 /** Reads pages of a table with SQL on the server. */
 import { keepPreviousData, useQuery } from '@tanstack/react-query';
 import { createSearch, type Key, type Tree, type Value } from 'sharelite';
+import { keyText, numberOf, quoted, rowPath, showLeaf, type Leaf, type Table } from 'sharelite/tables';
 import { clientOptions, runSql, type SqlResult, type Statement } from '../app/api';
-import { keyText, numberOf, quoted, rowPath, showLeaf, type Leaf, type Table } from '../app/clientInternals';
 import { href } from '../app/route';
 import { liveKey, useProject } from '../project/context';
 

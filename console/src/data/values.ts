@@ -1,9 +1,9 @@
 /** Converts between the values of properties and the text in cells and inputs. */
 import type { Tree } from 'sharelite';
-import { names, numberOf, type Leaf, type Table } from '../app/clientInternals';
+import { columnSegments, numberOf, type Leaf, type Table } from 'sharelite/tables';
 import { formatBytes, t } from '../app/text';
 
-export const propertyPath = (row: string, leaf: Leaf): string => [row, ...names(leaf.column)].join('/');
+export const propertyPath = (row: string, leaf: Leaf): string => [row, ...columnSegments(leaf.column)].join('/');
 export const isNumeric = ({ kinds }: Leaf): boolean => kinds.has('number') || kinds.has('integer');
 export const isBoolean = ({ form, kinds }: Leaf): boolean => form === 'boolean' && kinds.size === 1;
 

@@ -2,8 +2,8 @@
 import { useInfiniteQuery, useMutation } from '@tanstack/react-query';
 import { useMemo } from 'react';
 import type { Commit, Key, RowDifference, Value } from 'sharelite';
+import { rowPath, showLeaf, tableSince, type Table } from 'sharelite/tables';
 import { useProjects } from '../app/api';
-import { rowPath, showLeaf, tableSince, type Table } from '../app/clientInternals';
 import { formatList, formatTime, t } from '../app/text';
 import { ValueText } from '../data/Cell';
 import { useEditableStore, useLoadedRows } from '../data/editing';

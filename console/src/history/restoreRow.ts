@@ -1,14 +1,7 @@
 import type { Key, Tree, Value } from 'sharelite';
+import type { Operation } from 'sharelite/plugin';
+import { renamed, rowPath, tableSince, type Branch, type PartialStore, type Table } from 'sharelite/tables';
 import { queries, runSql } from '../app/api';
-import {
-  renamed,
-  rowPath,
-  tableSince,
-  type Branch,
-  type Operation,
-  type PartialStore,
-  type Table,
-} from '../app/clientInternals';
 import { t } from '../app/text';
 import { insertsOf } from '../data/editing';
 import { byColumn, cellValue, fromTable, orderBy, whereKey } from '../data/rows';

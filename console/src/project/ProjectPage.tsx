@@ -1,8 +1,8 @@
 import { useEffect, useMemo } from 'react';
 import { createHistory } from 'sharelite';
 import { RejectedEditList, StoreProvider, SyncStatus, useStatus, useUndo } from 'sharelite/react';
+import type { PartialStore } from 'sharelite/tables';
 import { clientOptions, usePolled, type ProjectInfo } from '../app/api';
-import type { PartialStore } from '../app/clientInternals';
 import { href, route } from '../app/route';
 import { PageError } from '../app/SignIn';
 import { language } from '../app/state';

@@ -5,8 +5,8 @@
 import { queryOptions, useQuery } from '@tanstack/react-query';
 import { createContext, useContext, useEffect, useMemo, useRef, useState } from 'react';
 import type { History, Store } from 'sharelite';
+import { openPartialStore, readContract, type Contract, type PartialStore } from 'sharelite/tables';
 import { clientOptions, json, queries, type ProjectInfo } from '../app/api';
-import { openPartialStore, readContract, type Contract, type PartialStore } from '../app/clientInternals';
 import { notifyError } from '../ui/messages';
 
 export interface Reference {

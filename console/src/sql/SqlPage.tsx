@@ -1,7 +1,7 @@
 import { useMutation } from '@tanstack/react-query';
 import { useState } from 'react';
+import { quoted } from 'sharelite/tables';
 import { queries, runSql, statusOf, type SqlResult } from '../app/api';
-import { quoted } from '../app/clientInternals';
 import { t } from '../app/text';
 import { ValueText } from '../data/Cell';
 import { currentTable } from '../data/DataPage';
