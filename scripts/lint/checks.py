@@ -8,6 +8,7 @@ from scripts.lint.sources import Sources
 CHECKS = (
     layers.server_layers,
     layers.client_layers,
+    layers.public_entries,
     layers.replaceable_libraries,
     layers.installed_packages,
     conventions.forbidden_patterns,

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import ast
+import json
 import posixpath
+import re
 import tomllib
 from collections.abc import Iterator, Sequence
 from graphlib import CycleError, TopologicalSorter
@@ -35,7 +37,7 @@ SERVER_LAYERS: Layers = (
     ),
 )  # fmt: skip
 CLIENT_LAYERS: Layers = (
-    ("index", "sqljs", "devtools", "formily", "tools"),
+    ("index", "sqljs", "plugin", "tables", "devtools", "formily", "tools"),
     ("forms",),
     ("react", "vue", "svelte"),
     ("viewer", "worker", "partial", "text", "history", "search"),
@@ -93,6 +95,16 @@ def client_layers(sources: Sources) -> Iterator[str]:
             imports.append(Import(place, module, target))
     yield from _upward_imports(modules, imports, CLIENT_LAYERS)
     yield from _cycle(imports)
+
+
+def public_entries(sources: Sources) -> Iterator[str]:
+    """The console and the demo use the client as any application does."""
+    exports = json.loads(sources.texts["client-js/package.json"])["exports"]
+    entries = {posixpath.normpath(f"sharelite/{entry}") for entry in exports}
+    imports = r"""\b(?:from|import|new URL)\s*\(?\s*['"`]([^'"`\n]+)"""
+    for place, match in sources.search(r"(console|demo)/.*\.m?[jt]sx?", imports):
+        if match[1] not in entries and re.search(r"(^|node_modules/)sharelite/|\bclient-js/", match[1]):
+            yield f"{place}: {match[1]} is not public; import one of the `exports` of client-js/package.json"
 
 
 def replaceable_libraries(sources: Sources) -> Iterator[str]:

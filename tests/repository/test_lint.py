@@ -12,6 +12,7 @@ Check = Callable[[Sources], Iterator[str]]
 
 TYPES_ONLY = "if TYPE_CHECKING:\n    from a import A\nA()"
 CYCLE = {"client-js/src/core/a.ts": "import type { B } from './b.js';", "client-js/src/core/b.ts": "import './a.js';"}
+PACKAGE = {"client-js/package.json": '{"exports": {".": {}, "./react": {}}}'}
 #: A check, a repository with one fault, and a part of the finding.
 FAULTS: list[tuple[Check, dict[str, str], str]] = [
     (layers.server_layers, {"server/sync/a.py": "from ..project.b import B"}, "server/sync/a.py:1: sync must not"),
@@ -24,6 +25,8 @@ FAULTS: list[tuple[Check, dict[str, str], str]] = [
         "higher",
     ),
     (layers.client_layers, CYCLE, "import cycle"),
+    (layers.public_entries, {**PACKAGE, "console/src/a.ts": "export * from '../../client-js/dist/a.js'"}, "not public"),
+    (layers.public_entries, {**PACKAGE, "demo/src/A.tsx": "import('sharelite/dist/a.js')"}, "not public"),
     (layers.replaceable_libraries, {"server/api/a.py": "import boto3"}, "only server/storage/"),
     (
         layers.installed_packages,
