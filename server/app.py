@@ -35,6 +35,7 @@ from .backup.backup_worker import BackupWorker
 from .backup.restore_service import RestoreService
 from .catalog.catalog import Catalog
 from .catalog.catalog_records import NodeRecord
+from .catalog.log_follower import LogFollower
 from .catalog.project_folders import NodeResources
 from .catalog.snapshot_maintenance import SnapshotMaintenance
 from .catalog.text_compaction import TextCompaction
@@ -276,7 +277,6 @@ class Sharelite(Starlette):
         data = self.settings.data
         imports = ImportService(catalog, files, data, workers, settings.limits)
         exports = ExportService(files, data)
-        maintenance = SnapshotMaintenance(catalog, settings.snapshots, workers.reads)
         texts = TextCompaction(catalog)
         backup = None if settings.backup is None else self._backup(settings.backup, node)
         services = Services(catalog, self._authorizer, self.metrics, signer, node, imports, exports, texts, backup)
@@ -291,9 +291,12 @@ class Sharelite(Starlette):
             await asyncio.get_running_loop().run_in_executor(workers.reads, start)
         stack.push_async_callback(exports.close)
         stack.push_async_callback(imports.close)
-        for service in (maintenance, texts, *(() if backup is None else (backup.scheduler,))):
-            service.start()
-            stack.push_async_callback(service.close)
+        jobs: list[LogFollower] = [SnapshotMaintenance(catalog, settings.snapshots, workers.reads), texts]
+        if backup is not None:
+            jobs.append(backup.scheduler)
+        for job in jobs:
+            job.start()
+            stack.push_async_callback(job.close)
         return backend
 
     def _backup(self, address: str, node: Node) -> Backup:
@@ -303,7 +306,6 @@ class Sharelite(Starlette):
         worker = BackupWorker(address, data, policy)
         scheduler = BackupScheduler(catalog, worker, data, policy, node.shares_backup)
         catalog.on_missing_rows.append(scheduler.fetch_rows)
-        catalog.on_close.append(scheduler.on_project_closed)
         return Backup(
             scheduler, RestoreService(catalog, data, worker.restore, scheduler.upload_now, scheduler.invalidate)
         )

@@ -85,6 +85,8 @@ class OpenProjects:
         self._tasks: set[asyncio.Task[None]] = set()
         self._tick_task: asyncio.Task[None] | None = None
         self._running_actions = False
+        #: Called once `get` returns the project.
+        self.on_open: list[Callable[[str], None]] = []
         self.on_stop: list[Callable[[str, ShareliteError], None]] = []
 
     def start(self) -> None:
@@ -221,6 +223,8 @@ class OpenProjects:
         else:
             self._projects[project] = opened
             self._lifecycles.opened(project, self._now())
+            for listener in self.on_open:
+                listener(project)
         self._run_actions()
 
     async def _close(self, project: str, opened: Project) -> None:

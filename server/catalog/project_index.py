@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Literal
 
 import apsw
@@ -26,28 +26,33 @@ def read_projects(catalog: apsw.Connection) -> list[ProjectRecord]:
 
 
 class ProjectIndex:
-    """The records of all projects."""
+    """The records of all projects. `on_change` gets the id of each record that is added, changed or removed."""
 
-    def __init__(self) -> None:
+    def __init__(self, on_change: Callable[[str], None]) -> None:
+        self._on_change = on_change
         self._records: dict[str, ProjectRecord] = {}
         self._names: dict[str, str] = {}
 
     def load(self, records: Iterable[ProjectRecord]) -> None:
         """Replace all records."""
-        self._records.clear()
-        self._names.clear()
-        for record in records:
-            self.put(record)
+        former = self._records
+        self._records = {record.id: record for record in records}
+        self._names = {folded(record.name): record.id for record in self._records.values()}
+        for project in former.keys() | self._records.keys():
+            if former.get(project) != self._records.get(project):
+                self._on_change(project)
 
     def put(self, record: ProjectRecord) -> None:
         """Add or update a record."""
         self._drop_name(record.id)
         self._records[record.id] = record
         self._names[folded(record.name)] = record.id
+        self._on_change(record.id)
 
     def drop(self, project: str) -> None:
         self._drop_name(project)
         self._records.pop(project, None)
+        self._on_change(project)
 
     def ready(self) -> Sequence[ProjectRecord]:
         return [record for record in self._records.values() if record.state == "ready"]

@@ -4,94 +4,70 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Iterable
 from concurrent.futures import Executor
-from typing import TYPE_CHECKING
-
-from msgspec import Struct
 
 from ..config import SnapshotPolicy
-from ..errors import Damaged, ShareliteError
-
-if TYPE_CHECKING:
-    from ..project.project import Project
-    from .catalog import Catalog
+from ..errors import Damaged
+from .catalog import Catalog
+from .log_follower import LogFollower, Schedule
 
 logger = logging.getLogger(__name__)
-TICK_SECONDS = 1.0
 RETIRE_SECONDS = 60.0
+MIN_SWEEP_SECONDS = 1.0
+#: Snapshots that are built in the background at the same time.
+CONCURRENCY = 2
 
 
-class SnapshotState(Struct):
-    """When an open project was last active, in seconds of the loop's clock. `outdated_at`: since when its newest
-    snapshot is outdated; `changed_at`: when its version last changed; `attempted_at`: when a snapshot was last
-    attempted."""
-
-    version: int
-    outdated_at: float
-    changed_at: float
-    attempted_at: float
-
-
-def is_due(state: SnapshotState, policy: SnapshotPolicy, now: float) -> bool:
-    """Whether a project with an outdated snapshot needs a new one now."""
-    quiet = now - state.changed_at >= policy.quiet_seconds and now - state.attempted_at >= policy.min_interval_seconds
-    return quiet or now - max(state.outdated_at, state.attempted_at) >= policy.max_lag_seconds
+def snapshot_schedule(policy: SnapshotPolicy) -> Schedule:
+    interval = min(policy.min_interval_seconds, policy.max_lag_seconds)
+    return Schedule(
+        policy.quiet_seconds,
+        policy.max_lag_seconds,
+        min_interval_seconds=interval,
+        max_backoff_seconds=max(interval, RETIRE_SECONDS),
+        concurrency=CONCURRENCY,
+        leader_only=False,
+    )
 
 
-class SnapshotMaintenance:
-    """A background task that runs as long as the node. `reads` executes long work."""
+class SnapshotMaintenance(LogFollower):
+    """The leader publishes snapshots of open projects; its cursor is the newest snapshot. Every node deletes its own
+    garbage. `reads` executes long work."""
 
     def __init__(self, catalog: Catalog, policy: SnapshotPolicy, reads: Executor) -> None:
-        self._catalog = catalog
+        super().__init__("publishing a snapshot", catalog, snapshot_schedule(policy))
         self._policy = policy
         self._reads = reads
-        self._states: dict[str, SnapshotState] = {}
-        self._task: asyncio.Task[None] | None = None
-        self._swept_at = self._retired_at = self._retired_everywhere_at = 0.0
+        loop = asyncio.get_running_loop()
+        self._swept_at = self._retired_at = loop.time()
+        self._retired_everywhere_at = 0.0
+        catalog.snapshot_stores.on_damage.append(lambda project: loop.call_soon_threadsafe(self.wake, project))
 
-    def start(self) -> None:
-        self._swept_at = self._retired_at = asyncio.get_running_loop().time()
-        self._task = asyncio.create_task(self._run())
+    def wants(self, project: str) -> bool:
+        opened = self._catalog.opened(project)
+        if opened is None or opened is self._catalog.own or not opened.is_leader:
+            return False
+        snapshots = self._catalog.snapshot_stores.of(project)
+        return opened.version > snapshots.version or snapshots.is_damaged
 
-    async def close(self) -> None:
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.wait([self._task])
+    def resume(self) -> Iterable[str]:
+        """A new leader waits for a pause like after any change, instead of publishing everything at once."""
+        for project in self._catalog.open_projects():
+            self.wake(project.id)
+        return ()
 
-    async def _run(self) -> None:
+    async def run(self, project: str) -> None:
+        if self.wants(project) and (opened := self._catalog.opened(project)) is not None:
+            await opened.snapshot()
+
+    async def maintain(self) -> None:
         while True:
-            await asyncio.sleep(TICK_SECONDS)
+            await asyncio.sleep(min(RETIRE_SECONDS, max(self._policy.sweep_seconds, MIN_SWEEP_SECONDS)))
             try:
-                await self._publish()
                 await self._collect_garbage()
             except Exception:
-                logger.exception("snapshot maintenance failed; retrying")
-
-    async def _publish(self) -> None:
-        projects = {project.id: project for project in self._catalog.open_projects() if project.is_leader}
-        self._states = {id: state for id, state in self._states.items() if id in projects}
-        for project in projects.values():
-            if self._is_due(project, asyncio.get_running_loop().time()):
-                try:
-                    await project.snapshot()
-                except ShareliteError as problem:
-                    logger.warning("project %s: %s", project.id, problem)
-                self._states[project.id].attempted_at = asyncio.get_running_loop().time()
-
-    def _is_due(self, project: Project, now: float) -> bool:
-        snapshots = self._catalog.snapshot_stores.of(project.id)
-        if project.version <= snapshots.version and not snapshots.is_damaged:
-            self._states.pop(project.id, None)
-            return False
-        state = self._states.get(project.id)
-        if state is None:
-            state = self._states[project.id] = SnapshotState(
-                project.version, now, now, now - self._policy.min_interval_seconds
-            )
-        if state.version != project.version:
-            state.version = project.version
-            state.changed_at = now
-        return is_due(state, self._policy, now)
+                logger.exception("cannot delete old snapshots; retrying")
 
     async def _collect_garbage(self) -> None:
         loop = asyncio.get_running_loop()

@@ -10,15 +10,15 @@ import asyncio
 import logging
 import time
 from collections import deque
+from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import partial
+from math import inf
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
-import apsw
-
 from ..budget import Reservation, SharedSlots
-from ..errors import DiskError, Rejected, ShareliteError, Unavailable
+from ..errors import DiskError, Rejected, Unavailable
 from ..model import Mutation
 from ..project import shared_text
 from ..project.project import Project
@@ -26,6 +26,7 @@ from ..project.shared_text import USER, Compaction, StoredText, TextId
 from ..schema.contract import Contract
 from ..worker_process import WorkerProcess
 from .catalog import Catalog
+from .log_follower import LogFollower, Schedule
 
 logger = logging.getLogger(__name__)
 
@@ -33,7 +34,8 @@ MODULE = f"{shared_text.__name__}_process"
 #: The tags of the commits that compact updates, and that delete updates which cannot be merged.
 TAG = "text"
 DISCARD_TAG = "text-discarded"
-TICK_SECONDS = 0.25
+#: Commits are collected for this long before they are read.
+COLLECT_SECONDS = 0.25
 #: A text is compacted after a pause in typing, or when its oldest new update has this age.
 PAUSE_SECONDS = 1.0
 MAX_DELAY_SECONDS = 10.0
@@ -50,10 +52,10 @@ STEP_SECONDS = 30.0
 TEXT_SECONDS = 120.0
 #: How long a process stays without work.
 IDLE_SECONDS = 60.0
-#: Seconds before a project is tried again after an error.
+#: The longest pause before a project is tried again after an error.
 RETRY_SECONDS = 5.0
-#: Unchanged texts that are checked in one tick.
-CHECKS_PER_TICK = 50
+#: Unchanged texts that are checked in one run.
+CHECKS_PER_RUN = 50
 #: Limits of `flush`: its duration, and the attempts for a text that others change at the same time.
 FLUSH_SECONDS = 30.0
 FLUSH_ATTEMPTS = 3
@@ -70,63 +72,89 @@ class TextChange:
     slowdown: float = 1.0
 
     @property
+    def due(self) -> float:
+        if self.is_urgent:
+            return 0.0
+        return min(self.first + MAX_DELAY_SECONDS * self.slowdown, self.last + PAUSE_SECONDS * self.slowdown)
+
+    @property
     def is_due(self) -> bool:
-        due = min(self.first + MAX_DELAY_SECONDS * self.slowdown, self.last + PAUSE_SECONDS * self.slowdown)
-        return self.is_urgent or time.monotonic() >= due
+        return time.monotonic() >= self.due
 
 
 class ProjectTexts:
     """What remains to be done in one project with one contract."""
 
     def __init__(self, project: Project) -> None:
-        self.project = project
         self.contract = project.contract
         self.version = project.version
         self.changed: dict[TextId, TextChange] = {}
         #: None until the texts have been listed.
         self.unchecked: deque[TextId] | None = None
-        self.not_before = 0.0
 
     @property
-    def has_work(self) -> bool:
-        is_due = self.unchecked is None or self.unchecked or any(each.is_due for each in self.changed.values())
-        return bool(is_due or self.version < self.project.version) and self.not_before <= time.monotonic()
+    def delay(self) -> float | None:
+        """Seconds until the next run; None if only a commit can bring more work."""
+        due = 0.0 if self.unchecked else min((change.due for change in self.changed.values()), default=None)
+        return None if due is None else max(COLLECT_SECONDS, due - time.monotonic())
 
-    async def read_changes(self) -> None:
+    async def read_changes(self, project: Project) -> None:
         """Add the texts of new commits to `changed`, and some of the unchecked ones."""
         if self.unchecked is None:
-            self.unchecked = deque(await self.project.read(partial(shared_text.all_texts, self.contract)))
+            self.unchecked = deque(await project.read(partial(shared_text.all_texts, self.contract)))
         now = time.monotonic()
-        end = self.project.version
+        end = project.version
         while self.version < end:
-            commits = await self.project.commits(self.version)
+            commits = await project.commits(self.version)
             found = await asyncio.to_thread(shared_text.changed_texts, self.contract, commits)
             for text, is_written in found.items():
                 change = self.changed.setdefault(text, TextChange(now, now))
                 change.last = now
                 change.is_urgent |= is_written
             self.version = commits[-1].version
-        for _ in range(min(CHECKS_PER_TICK, len(self.unchecked))):
+        for _ in range(min(CHECKS_PER_RUN, len(self.unchecked))):
             self.changed.setdefault(self.unchecked.popleft(), TextChange(now, now, is_urgent=True))
 
 
-class TextCompaction:
+class TextCompaction(LogFollower):
     """Compacts one text of each project at a time."""
 
     def __init__(self, catalog: Catalog) -> None:
-        self._catalog = catalog
+        # Projects take turns at the processes. A limit here would let slow texts hold up quick ones.
+        schedule = Schedule(COLLECT_SECONDS, COLLECT_SECONDS, max_backoff_seconds=RETRY_SECONDS, concurrency=inf)
+        super().__init__("compacting shared texts", catalog, schedule)
         self._processes = TextProcesses()
-        self._texts: dict[tuple[Project, str], ProjectTexts] = {}
+        self._texts = WeakKeyDictionary[Project, ProjectTexts]()
         self._locks = WeakKeyDictionary[Project, asyncio.Lock]()
-        self._task: asyncio.Task[None] | None = None
 
-    def start(self) -> None:
-        self._task = asyncio.create_task(self._run())
+    def wants(self, project: str) -> bool:
+        opened = self._catalog.opened(project)
+        if opened is None or not opened.contract.shared_texts:
+            return False
+        self._texts_of(opened)  # the cursor starts now, so that the first typing waits for a pause too
+        return True
+
+    def resume(self) -> Iterable[str]:
+        self._texts.clear()
+        return [project.id for project in self._catalog.open_projects() if project.contract.shared_texts]
+
+    async def run(self, project: str) -> float | None:
+        if not self.wants(project):
+            return None
+        async with self._catalog.hold(project) as opened, self._lock_of(opened):
+            texts = self._texts_of(opened)
+            await texts.read_changes(opened)
+            for text, change in list(texts.changed.items()):
+                try:
+                    if not (change.is_due and await self._compact(opened, texts.contract, text, change)):
+                        continue
+                except Rejected as problem:  # the next change of the text is the next try
+                    logger.warning("project %s: cannot compact %s %s: %s", project, *text, problem)
+                del texts.changed[text]
+            return texts.delay
 
     async def close(self) -> None:
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.wait([self._task])
+        await super().close()
         await asyncio.to_thread(self._processes.close)
 
     async def flush(self, project: Project) -> None:
@@ -141,8 +169,9 @@ class TextCompaction:
                 contract = project.contract
                 found = await project.read(partial(shared_text.all_texts, contract))
                 pending = {text for text, has_new in found.items() if has_new}
-                if (texts := self._texts.get((project, contract.hash))) is not None:
-                    await texts.read_changes()
+                texts = self._texts.get(project)
+                if texts is not None and texts.contract.hash == contract.hash and project.is_leader:
+                    await texts.read_changes(project)
                     pending |= texts.changed.keys()
                 for text in pending:
                     for _ in range(FLUSH_ATTEMPTS):
@@ -159,38 +188,14 @@ class TextCompaction:
         except Rejected as problem:
             raise Rejected(problem.code, f"{FLUSH_FAILED}: {problem.message}") from problem
 
-    async def _run(self) -> None:
-        async with asyncio.TaskGroup() as tasks:
-            while True:
-                projects = [
-                    each for each in self._catalog.open_projects() if each.contract.shared_texts and each.is_leader
-                ]
-                names = [(project, project.contract.hash) for project in projects]
-                self._texts = {name: self._texts.get(name) or ProjectTexts(name[0]) for name in names}
-                for texts in self._texts.values():
-                    if texts.has_work and not self._lock_of(texts.project).locked():
-                        tasks.create_task(self._work(texts))
-                await asyncio.sleep(TICK_SECONDS)
+    def _texts_of(self, project: Project) -> ProjectTexts:
+        texts = self._texts.get(project)
+        if texts is None or texts.contract.hash != project.contract.hash:
+            texts = self._texts[project] = ProjectTexts(project)
+        return texts
 
     def _lock_of(self, project: Project) -> asyncio.Lock:
         return self._locks.setdefault(project, asyncio.Lock())
-
-    async def _work(self, texts: ProjectTexts) -> None:
-        project = texts.project
-        try:
-            async with self._lock_of(project), self._catalog.hold(project.id):
-                await texts.read_changes()
-                for text, change in list(texts.changed.items()):
-                    try:
-                        if not (change.is_due and await self._compact(project, texts.contract, text, change)):
-                            continue
-                    except Rejected as problem:  # the next change of the text is the next try
-                        logger.warning("project %s: cannot compact %s %s: %s", project.id, *text, problem)
-                    del texts.changed[text]
-        except Exception as problem:
-            is_expected = isinstance(problem, ShareliteError | apsw.Error)
-            logger.warning("project %s: cannot compact texts now: %s", project.id, problem, exc_info=not is_expected)
-            texts.not_before = time.monotonic() + RETRY_SECONDS
 
     async def _compact(self, project: Project, contract: Contract, text: TextId, change: TextChange) -> bool:
         """Returns whether the text is done. Raises Rejected if the project does not accept the result."""

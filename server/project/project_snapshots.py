@@ -73,6 +73,7 @@ class ProjectSnapshots:
             async with project.exclusive():
                 await project.run_exclusive(self._publisher.discard_dirty_pages)
             await project.readers.run(self._publisher.snapshots.add, manifest)
+            project.report_change()
 
     def cancel(self) -> None:
         """Abort the snapshot that is being built, because the project is closing."""
@@ -100,6 +101,7 @@ class ProjectSnapshots:
                 async with project.exclusive():
                     await project.append_entry(partial(self._publisher.finish, pinned, snapshot))
             await project.readers.run(self._publisher.make_available, snapshot, is_leader)
+            project.report_change()
             if not is_leader:
                 async with project.exclusive():
                     await project.run_exclusive(partial(self._publisher.reset_dirty_pages, pinned))

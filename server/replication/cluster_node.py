@@ -410,6 +410,8 @@ class ClusterNode:
     def _role_changed(self, role: RaftRole) -> None:
         self._forwarding.role_changed()
         self.replicated_catalog.wake()
+        for listener in self.catalog.on_role:
+            listener(role.leader)
         if not self.replicated_catalog.ready:
             return
         self.run(self._take_over() if role.leader else self._step_down())

@@ -86,10 +86,7 @@ def test_a_deleted_project_stays_in_the_backup_and_is_marked(server: ServerThrea
     wait_for(lambda: (there := backup_index(backup_of(server), project)) and there.deleted)
 
 
-def test_a_short_lived_project_leaves_no_pending_backup(
-    server: ServerThread, monkeypatch: pytest.MonkeyPatch
-) -> None:  # A2
-    monkeypatch.setattr(backup_scheduler, "LIST_SECONDS", 3600.0)
+def test_a_short_lived_project_leaves_no_pending_backup(server: ServerThread) -> None:  # A2
     sent = server.project()
     unsent = server.project()
     note(server, sent, "one")
@@ -97,7 +94,6 @@ def test_a_short_lived_project_leaves_no_pending_backup(
     note(server, unsent, "one")
     for project in (sent, unsent):
         assert server.http.delete(f"/v1/projects/{project}").status_code == 204
-    monkeypatch.undo()
     wait_for(lambda: (there := backup_index(backup_of(server), sent)) and there.deleted)
     wait_for(lambda: server.http.get("/readyz").json()["backup"]["waiting"] == 0)
 

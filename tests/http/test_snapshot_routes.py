@@ -18,7 +18,8 @@ import httpx
 import pytest
 
 from sharelite.auth import Identity
-from sharelite.catalog.snapshot_maintenance import SnapshotState, is_due
+from sharelite.catalog.log_follower import PendingRun
+from sharelite.catalog.snapshot_maintenance import snapshot_schedule
 from sharelite.config import SnapshotPolicy
 from sharelite.storage.snapshots.signed_urls import SignatureInvalid, Signer
 from tests.support.server_thread import ServerThread
@@ -327,13 +328,11 @@ def test_an_edited_project_is_snapshotted_automatically(tmp_path: Path) -> None:
 
 
 def test_a_snapshot_is_due_after_a_pause_or_a_maximum_delay() -> None:  # I13
-    policy = SnapshotPolicy(quiet_seconds=10, min_interval_seconds=60, max_lag_seconds=300)
-    seen = SnapshotState(2, outdated_at=1000.0, changed_at=1000.0, attempted_at=0.0)
-    assert [is_due(seen, policy, 1000.0 + later) for later in (9, 10)] == [False, True]
-    busy = SnapshotState(2, outdated_at=1000.0, changed_at=1299.0, attempted_at=900.0)
-    assert [is_due(busy, policy, now) for now in (1299.5, 1300.0)] == [False, True]
-    recently_tried = SnapshotState(2, outdated_at=1000.0, changed_at=1000.0, attempted_at=990.0)
-    assert [is_due(recently_tried, policy, now) for now in (1040.0, 1050.0)] == [False, True]
+    schedule = snapshot_schedule(SnapshotPolicy(quiet_seconds=10, min_interval_seconds=60, max_lag_seconds=300))
+    assert PendingRun(first_change=1000.0, last_change=1000.0).due(schedule) == 1010.0
+    assert PendingRun(first_change=1000.0, last_change=1299.0).due(schedule) == 1300.0
+    recently_tried = PendingRun(1000.0, 1000.0, not_before=990.0 + schedule.min_interval_seconds)
+    assert recently_tried.due(schedule) == 1050.0
 
 
 def test_snapshots_are_of_one_version_while_others_edit_publish_and_delete(

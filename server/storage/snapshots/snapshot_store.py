@@ -33,9 +33,12 @@ CACHED_BYTES = 64 << 20
 
 
 class Snapshots:
-    """The snapshots of one project. Thread-safe."""
+    """The snapshots of one project. Thread-safe. `on_damage` is called by `report_damage`."""
 
-    def __init__(self, files: Files, folder: Path, cache: ManifestCache) -> None:
+    def __init__(
+        self, files: Files, folder: Path, cache: ManifestCache, on_damage: Callable[[], None] | None = None
+    ) -> None:
+        self._on_damage = on_damage
         self._files = files
         self._folder = folder / FOLDER
         self._cache = cache
@@ -53,6 +56,8 @@ class Snapshots:
         with self._lock:
             self.is_damaged = self.is_damaged or problem.path not in self._damaged_paths
             self._damaged_paths.add(problem.path)
+        if self._on_damage is not None:
+            self._on_damage()
 
     def retire_damaged(self, snapshot: Snapshot, problem: Damaged) -> None:
         """Retire a snapshot if its damaged chunk is not part of the newest snapshot, since publishing would never
@@ -343,6 +348,8 @@ class SnapshotStores:
         self._projects: dict[str, Snapshots] = {}
         #: Whether unreferenced chunks may exist. True at startup, because a crash may have left some.
         self.has_garbage = True
+        #: Called on any thread with a project whose snapshot could not be read.
+        self.on_damage: list[Callable[[str], object]] = []
 
     def of(self, project: str) -> Snapshots:
         """The snapshots of a project, whether it is open or not."""
@@ -350,9 +357,13 @@ class SnapshotStores:
             snapshots = self._projects.get(project)
             if snapshots is None:
                 snapshots = self._projects[project] = Snapshots(
-                    self._files, self._data / "projects" / project, self._cache
+                    self._files, self._data / "projects" / project, self._cache, partial(self._report_damage, project)
                 )
             return snapshots
+
+    def _report_damage(self, project: str) -> None:
+        for listener in self.on_damage:
+            listener(project)
 
     def remove(self, project: str) -> None:
         """Remove the store of a deleted project."""

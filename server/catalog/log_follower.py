@@ -1,0 +1,286 @@
+"""Runs background jobs for the projects whose log has changed. Event loop's thread.
+
+The follower keeps no commits and nothing on disk. It only tells a job which project to look at; the job compares the
+log with a cursor of its own. So a restart or a change of leader loses nothing, and unchanged projects cost nothing.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from abc import ABC, abstractmethod
+from collections import OrderedDict
+from collections.abc import Iterable, Sequence
+from contextvars import Context
+from dataclasses import dataclass
+from functools import partial
+from math import inf
+from typing import NamedTuple
+
+import apsw
+from msgspec import Struct
+
+from ..errors import NotFound, ShareliteError
+from ..model import EncodedCommit
+from .catalog import Catalog
+
+logger = logging.getLogger(__name__)
+
+#: The pause after a failed run. It doubles with each further failure.
+FIRST_BACKOFF_SECONDS = 1.0
+#: Commits that a CommitFollower handles before other projects get their turn.
+PAGE_COMMITS = 100
+
+
+class Schedule(Struct, frozen=True):
+    """When a job runs for a project that has changed."""
+
+    #: Run after this long without a change, or when the oldest change has waited for `max_lag_seconds`.
+    quiet_seconds: float = 0.0
+    max_lag_seconds: float = 0.0
+    #: The least pause after a run that leaves work for the next one.
+    min_interval_seconds: float = 0.0
+    max_backoff_seconds: float = 300.0
+    #: Projects that the job works on at the same time.
+    concurrency: float = 4
+    leader_only: bool = True
+
+    def backoff(self, failures: int) -> float:
+        return min(self.max_backoff_seconds, FIRST_BACKOFF_SECONDS * 2.0 ** min(failures - 1, 20))
+
+
+@dataclass(slots=True)
+class PendingRun:
+    """Why a job must run for a project. Times are those of `time.monotonic`; infinity stands for never."""
+
+    first_change: float = inf
+    last_change: float = inf
+    #: A run is wanted at this time even without a change.
+    requested: float = inf
+    not_before: float = 0.0
+    failures: int = 0
+    timer: asyncio.TimerHandle | None = None
+
+    def due(self, schedule: Schedule) -> float:
+        changed = min(self.last_change + schedule.quiet_seconds, self.first_change + schedule.max_lag_seconds)
+        return max(self.not_before, min(self.requested, changed))
+
+
+class LogFollower(ABC):
+    """A background job. `run` is called after every change of a project, never twice at once for the same project.
+
+    A change is a new log entry, a new snapshot, a change of the project's catalog record including its deletion, or
+    the opening of the project. The catalog's own project counts too. Projects that are due take turns.
+    """
+
+    def __init__(self, name: str, catalog: Catalog, schedule: Schedule) -> None:
+        """`name` is used in log messages."""
+        self._name = name
+        self._catalog = catalog
+        self._schedule = schedule
+        self._is_active = False
+        self._pending: dict[str, PendingRun] = {}
+        #: The pending projects that are due, in the order in which they run.
+        self._ready: OrderedDict[str, None] = OrderedDict()
+        self._running: dict[str, tuple[asyncio.Task[float | None], PendingRun]] = {}
+        self._maintenance: set[asyncio.Task[None]] = set()
+        #: Set while all projects wait after a failure that they share.
+        self._pause: asyncio.TimerHandle | None = None
+        self._shared_failures = 0
+
+    # What a job defines
+
+    @abstractmethod
+    async def run(self, project: str) -> float | None:
+        """Do the work for a project, or a share of it. Returns the seconds until it must run again, or None to wait
+        for the next change. After an exception, it is retried with backoff."""
+
+    def wants(self, project: str) -> bool:
+        """Whether a change can mean work. It is called for every batch of commits, so keep it cheap."""
+        return True
+
+    def resume(self) -> Iterable[str]:
+        """The projects that may have work after a start or a change of leader. They run at once."""
+        return [record.id for record in self._catalog.projects.ready()]
+
+    def affects_all(self, problem: BaseException) -> bool:
+        """Whether a failure would hit every project, so that all of them should wait."""
+        return False
+
+    async def maintain(self) -> None:
+        """Work that depends on the clock instead of the log. It runs for as long as the job is active."""
+        return
+
+    # How a job is used
+
+    def start(self) -> None:
+        self._catalog.on_change.append(self.wake)
+        self._catalog.on_role.append(self._set_role)
+        self._set_role(self._catalog.is_leader)
+
+    async def close(self) -> None:
+        """Cancel all work and wait until it has ended."""
+        self._catalog.on_change.remove(self.wake)
+        self._catalog.on_role.remove(self._set_role)
+        self._deactivate()
+        if tasks := [*self._maintenance, *(task for task, _ in self._running.values())]:
+            await asyncio.wait(tasks)
+
+    def wake(self, project: str) -> None:
+        """Note a change of a project."""
+        if self._is_active and self.wants(project):
+            pending = self._pending.setdefault(project, PendingRun())
+            pending.last_change = time.monotonic()
+            if pending.first_change == inf:  # later changes only postpone the run, which its timer finds out
+                pending.first_change = pending.last_change
+                self._plan(project)
+
+    async def drain(self) -> None:
+        """Run the changed projects now, and wait until nothing runs. Failed runs are not retried any sooner."""
+        while True:
+            for project, pending in list(self._pending.items()):
+                if pending.first_change < inf:
+                    pending.requested = 0.0
+                    self._plan(project)
+            self._start_ready()
+            if not self._running:
+                return
+            while self._running:
+                await asyncio.wait([task for task, _ in self._running.values()])
+
+    def has_work(self, project: str) -> bool:
+        return project in self._pending or project in self._running
+
+    @property
+    def pending_count(self) -> int:
+        """The number of projects that are behind, or are waiting for their first run."""
+        behind = {project for project, run in self._pending.items() if run.first_change < inf or run.failures}
+        return len(behind | self._ready.keys() | self._running.keys())
+
+    @property
+    def lag_seconds(self) -> float:
+        """The age of the oldest change that has not been handled."""
+        runs = [*self._pending.values(), *(pending for _, pending in self._running.values())]
+        return max(0.0, time.monotonic() - min((run.first_change for run in runs), default=inf))
+
+    def _set_role(self, is_leader: bool) -> None:
+        if self._schedule.leader_only:
+            self._deactivate()
+            if not is_leader:
+                return
+        if not self._is_active:
+            self._is_active = True
+            task = asyncio.create_task(self.maintain())
+            self._maintenance.add(task)
+            task.add_done_callback(self._maintenance.discard)
+        for project in self.resume():
+            self._pending.setdefault(project, PendingRun()).requested = 0.0
+            self._plan(project)
+
+    def _deactivate(self) -> None:
+        self._is_active = False
+        for timer in (self._pause, *(pending.timer for pending in self._pending.values())):
+            if timer is not None:
+                timer.cancel()
+        self._pause = None
+        self._pending.clear()
+        self._ready.clear()
+        for task in (*self._maintenance, *(task for task, _ in self._running.values())):
+            task.cancel()
+
+    def _plan(self, project: str) -> None:
+        """Queue a pending project if it is due, or look again when it will be."""
+        pending = self._pending[project]
+        if pending.timer is not None:
+            pending.timer.cancel()
+            pending.timer = None
+        if project in self._running:  # it is planned when that run ends
+            return
+        delay = pending.due(self._schedule) - time.monotonic()
+        if delay > 0 and project not in self._ready:
+            pending.timer = asyncio.get_running_loop().call_later(delay, self._plan, project)
+        else:
+            self._ready[project] = None
+            self._start_ready()
+
+    def _start_ready(self) -> None:
+        while self._ready and self._pause is None and len(self._running) < self._schedule.concurrency:
+            project, _ = self._ready.popitem(last=False)
+            task = asyncio.create_task(self.run(project), context=Context())  # without the id of the request
+            self._running[project] = task, self._pending.pop(project)
+            task.add_done_callback(partial(self._on_run_done, project))
+
+    def _on_run_done(self, project: str, task: asyncio.Task[float | None]) -> None:
+        _, finished = self._running.pop(project)
+        problem = None if task.cancelled() else task.exception()
+        if self._is_active:
+            now = time.monotonic()
+            following = self._pending.setdefault(project, PendingRun())
+            following.not_before = now + self._schedule.min_interval_seconds
+            if task.cancelled() or problem is not None:
+                following.first_change = min(following.first_change, finished.first_change)
+                following.requested = now
+                if problem is not None:
+                    self._back_off(project, following, finished.failures, problem)
+            else:
+                self._shared_failures = 0
+                if (delay := task.result()) is not None:
+                    following.requested = min(following.requested, now + delay)
+                if following.first_change < inf and not self.wants(project):  # the run has covered them
+                    following.first_change = following.last_change = inf
+            if following.due(self._schedule) < inf:
+                self._plan(project)
+            else:
+                del self._pending[project]
+            self._start_ready()
+
+    def _back_off(self, project: str, pending: PendingRun, failures: int, problem: BaseException) -> None:
+        if not self.affects_all(problem):
+            pending.failures = failures + 1
+            pending.not_before = max(pending.not_before, time.monotonic() + self._schedule.backoff(pending.failures))
+        elif self._pause is None:
+            self._shared_failures += 1
+            seconds = self._schedule.backoff(self._shared_failures)
+            self._pause = asyncio.get_running_loop().call_later(seconds, self._end_pause)
+        trace = None if isinstance(problem, ShareliteError | apsw.Error) else problem
+        logger.warning("project %s: %s failed, retrying: %s", project, self._name, problem, exc_info=trace)
+
+    def _end_pause(self) -> None:
+        self._pause = None
+        self._start_ready()
+
+
+class LogCursor(NamedTuple):
+    """The last commit that a job has handled. The epoch changes when the project is restored."""
+
+    epoch: str = ""
+    version: int = 0
+
+
+class CommitFollower(LogFollower):
+    """A job that gets every commit of every project in order, at least once. After a restore, it starts over."""
+
+    @abstractmethod
+    async def load_cursor(self, project: str) -> LogCursor:
+        """The cursor that `handle` stored last, or `LogCursor()`."""
+
+    @abstractmethod
+    async def handle(self, project: str, commits: Sequence[EncodedCommit], cursor: LogCursor) -> None:
+        """Handle the next commits, then store `cursor` where the next leader finds it."""
+
+    async def run(self, project: str) -> float | None:
+        try:
+            self._catalog.projects.get(project)
+        except NotFound:  # deleted, not created yet, or the catalog itself
+            return None
+        cursor = await self.load_cursor(project)
+        is_closed = self._catalog.opened(project) is None
+        if is_closed and (await self._catalog.summary(project)).version == cursor.version:
+            return None
+        async with self._catalog.hold(project) as opened:
+            commits = await opened.commits(cursor.version if cursor.epoch == opened.epoch else 0, PAGE_COMMITS)
+        if not commits:
+            return None
+        await self.handle(project, commits, LogCursor(opened.epoch, commits[-1].version))
+        return 0.0 if commits[-1].version < opened.version else None
