@@ -9,6 +9,8 @@ from __future__ import annotations
 import asyncio
 import logging
 
+import apsw
+
 from ..catalog.catalog import Catalog
 from ..errors import ShareliteError, Unavailable
 from ..storage.snapshots.manifest import Manifest
@@ -54,7 +56,7 @@ class SnapshotCopies:
                 version, hash = self._waiting.pop(project)
                 try:
                     await self._copy(project, version, hash)
-                except (ShareliteError, OSError) as problem:
+                except (ShareliteError, OSError, apsw.Error) as problem:
                     logger.info("project %s: the snapshot of version %d was not copied: %s", project, version, problem)
         finally:
             del self._tasks[project]
