@@ -425,6 +425,8 @@ class ClusterNode:
         if self.divergence.is_repairing:
             await self.transfer_leadership()
         try:
+            # The records in memory follow the catalog's log with a delay, and may lack what the former leader began.
+            await self.replicated_catalog.wait_for_index(CATALOG_ID, self.cluster.delivered)
             await self.catalog.lead()
             await self._after_election(self.catalog)
         except (NotProcessed, NotFound) as problem:

@@ -13,6 +13,8 @@ import pytest
 from msgspec import structs
 
 from sharelite.catalog.project_folders import ProjectFolders
+from sharelite.model import Change
+from sharelite.replication.replicated_catalog import ReplicatedCatalog
 from sharelite.storage.project_summaries import ProjectSummary
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.replicas import texts, wait_until_deleted, write
@@ -184,8 +186,9 @@ def test_acknowledged_writes_are_readable_right_after_an_election(tmp_path: Path
                 assert texts(created, node, project, f"?level={level}") == ["one"]
 
 
+@pytest.mark.parametrize("lag", [0.0, 0.5], ids=["current", "lagging"])
 def test_the_next_leader_completes_a_creation_and_its_request_gets_the_project(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, lag: float
 ) -> None:  # K286
     with in_process_cluster(tmp_path) as created:
         (leader,) = [node for node in "abc" if created.node(node).cluster.leading]
@@ -196,6 +199,12 @@ def test_the_next_leader_completes_a_creation_and_its_request_gets_the_project(
             created.memory.elect("b" if leader != "b" else "c")
             return summary
 
+        async def apply_late(self: ReplicatedCatalog, change: Change) -> None:
+            await asyncio.sleep(lag)
+            await apply(self, change)
+
+        apply = ReplicatedCatalog._apply_change
+        monkeypatch.setattr(ReplicatedCatalog, "_apply_change", apply_late)
         monkeypatch.setattr(ProjectFolders, "create", deposed)
         answer = created[leader].http.post("/v1/projects", json={"name": "Rome", "contract": NOTES})
         assert answer.status_code == 201, answer.text
