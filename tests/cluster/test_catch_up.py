@@ -12,6 +12,7 @@ from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -409,14 +410,8 @@ def test_an_interrupted_copy_resumes(
     snapshot = cluster["c"].http.get(f"/v1/projects/{project}/snapshot").json()
     content = bytearray(cluster["c"].http.get(snapshot["url"]).content)
     content[3 * CHUNK + 7] ^= 1
-    requests: list[bytes] = []
-    read = PeerSnapshots._read
-
-    def spy(self: PeerSnapshots, hash: bytes) -> bytes | None:
-        requests.append(hash)
-        return read(self, hash)
-
-    monkeypatch.setattr(PeerSnapshots, "_read", spy)
+    write_chunks = Mock(wraps=file_copies._write_chunks)
+    monkeypatch.setattr(file_copies, "_write_chunks", write_chunks)
     take_offline(cluster, "b")
     shutil.rmtree(cluster.folder / "b")
     trim(cluster, "a", "c")
@@ -426,9 +421,8 @@ def test_an_interrupted_copy_resumes(
     cluster.start("b")
     assert_same_everywhere(cluster, project)
     assert copied == [project] and len(content) > 10 * CHUNK
-    assert (
-        1 <= len(requests) <= 2
-    )  # The damaged one, and the first one, which has the entry, if another node was asked.
+    fetched = [index for call in write_chunks.call_args_list for index in call.args[1]]
+    assert fetched in ([3], [0, 3])  # the first chunk has the position in the log, which a newer snapshot changes
 
 
 def test_copied_rows_with_a_wrong_digest_are_rejected(cluster: InProcessCluster, copied: list[str]) -> None:  # K62
