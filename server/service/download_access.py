@@ -128,13 +128,13 @@ class DownloadAccess:
             raise SnapshotGone(version)
         return snapshot
 
-    async def file(self, version: int, hash: str, needed: Callable[[Snapshot], tuple[int, int] | None]) -> Snapshot:
-        """A snapshot for reading. If it comes from another node, only the `needed` range of bytes is fetched.
+    async def fetch(self, version: int, hash: str, needed: Callable[[Snapshot], tuple[int, int] | None]) -> Snapshot:
+        """A snapshot that is not cached. If it comes from another node, only the `needed` range of bytes is fetched.
 
         Raises SnapshotGone, NotFound if it was never published, and Unavailable if an unreachable node may have it.
         """
         store = self.store(ProjectAction.READ_SNAPSHOT)
-        snapshot = store.cached(version, hash) or await asyncio.to_thread(store.find, version, hash)
+        snapshot = await asyncio.to_thread(store.find, version, hash)
         if snapshot is not None:
             return snapshot
         peers = self._services.node.peer_snapshots

@@ -42,14 +42,16 @@ MODULES = (
     backup_routes,
     cluster_routes,
 )
-#: Routes are matched in order, so the most frequent ones are first.
-FREQUENT = (commit_routes.push_mutation, sql_routes.run, snapshot_routes.get_snapshot_file)
+#: Routes are matched in order, so the most frequent ones are first, beginning with the cheapest.
+FREQUENT = (snapshot_routes.get_snapshot_file, commit_routes.push_mutation, sql_routes.run)
 
 
 def all_routes() -> list[BaseRoute]:
     api = [route for module in MODULES for route in module.routes]
+    frequent = [route for handler in FREQUENT for route in api if route.handler is handler]
     return [
-        *sorted(api, key=lambda route: route.handler not in FREQUENT),
+        *frequent,
+        *[route for route in api if route.handler not in FREQUENT],
         WebSocketRoute(PROJECT + "/sql", _sql),
         WebSocketRoute(PROJECT + "/live", _live),
         Route("/", static_pages.console, methods=["GET"]),

@@ -12,6 +12,7 @@ import logging
 import re
 import time
 from collections.abc import Iterator
+from functools import partial
 from itertools import islice
 from typing import Annotated
 from urllib.parse import quote
@@ -109,13 +110,11 @@ async def get_snapshot_file(call: ProjectCall) -> Annotated[Response, DATABASE]:
     match = FILE.match(file)
     if match is None:
         raise NotFound("snapshot", file[:100])
-
-    def requested_bytes(snapshot: Snapshot) -> tuple[int, int] | None:
-        response = _evaluate(scope, snapshot)
-        return (response.start, response.end) if scope["method"] != "HEAD" and response.status in (200, 206) else None
-
+    version = int(match[1])
+    hash = match[2]
+    store = downloads.store(ProjectAction.READ_SNAPSHOT)
     try:
-        snapshot = await downloads.file(int(match[1]), match[2], requested_bytes)
+        snapshot = store.cached(version, hash) or await downloads.fetch(version, hash, partial(_requested_bytes, scope))
     except SnapshotGone as gone:
         successor = None if gone.successor is None else downloads.describe(gone.successor, call.root)
         return error_responses.response(gone, snapshot=successor)
@@ -124,7 +123,7 @@ async def get_snapshot_file(call: ProjectCall) -> Annotated[Response, DATABASE]:
     else:
         caching = f"{'public' if downloads.is_public else 'private'}, max-age={MAX_AGE}"
     headers = [(b"cache-control", f"{caching}, immutable, no-transform".encode())]
-    return SnapshotResponse(downloads.store(ProjectAction.READ_SNAPSHOT), downloads.chunks, snapshot, headers)
+    return SnapshotResponse(store, downloads.chunks, snapshot, headers)
 
 
 @routes.get(PROJECT + "/db", ProjectAction.DOWNLOAD)
@@ -192,6 +191,11 @@ def _version_and_hash(name: str) -> tuple[int, str]:
 
 def _evaluate(scope: Scope, snapshot: Snapshot) -> RangeResponse:
     return evaluate(scope["method"], range_headers(scope["headers"]), snapshot.hash, snapshot.manifest.size)
+
+
+def _requested_bytes(scope: Scope, snapshot: Snapshot) -> tuple[int, int] | None:
+    response = _evaluate(scope, snapshot)
+    return (response.start, response.end) if scope["method"] != "HEAD" and response.status in (200, 206) else None
 
 
 class SnapshotResponse(Response):
