@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Executor
-from contextlib import suppress
 from functools import wraps
 from typing import Any, ParamSpec, TypeVar
 
@@ -38,14 +37,21 @@ def uncancelled(function: Callable[P, Coroutine[Any, Any, T]]) -> Callable[P, Co
     return call
 
 
-async def to_completion(job: asyncio.Future[T]) -> T:
-    """Await a job without cancelling it. A cancelled caller gets CancelledError only after the job has ended."""
-    try:
-        return await asyncio.shield(job)
-    finally:
-        while not job.done():
-            with suppress(asyncio.CancelledError):
-                await asyncio.wait([job])
+class _UncancellableFuture(asyncio.Future[T]):
+    """A task that is cancelled while it awaits this future gets CancelledError only once the future is done."""
+
+    def cancel(self, msg: Any = None) -> bool:
+        return False
+
+
+async def to_completion(work: Coroutine[Any, Any, T]) -> T:
+    """Run a coroutine to its end. A cancelled caller gets CancelledError only after that."""
+    task = asyncio.create_task(work)
+    task.add_done_callback(lambda _: task.cancelled() or task.exception())  # a cancelled caller does not retrieve it
+    ended = _UncancellableFuture[None]()
+    task.add_done_callback(lambda _: ended.set_result(None))
+    await ended
+    return task.result()
 
 
 class Slots:
@@ -127,4 +133,16 @@ class Workers(Struct, frozen=True):
     async def run_on_pipeline_thread(self, function: Callable[..., T], *args: object) -> T:
         """Run a function on a pipeline thread. If the caller is cancelled, this raises CancelledError only after the
         function has returned: a pipeline must not be released while a thread uses it."""
-        return await to_completion(asyncio.get_running_loop().run_in_executor(self.writes, function, *args))
+        loop = asyncio.get_running_loop()
+        job = _UncancellableFuture[T]()
+
+        def work() -> None:
+            try:
+                result = function(*args)
+            except BaseException as problem:
+                loop.call_soon_threadsafe(job.set_exception, problem)
+            else:
+                loop.call_soon_threadsafe(job.set_result, result)
+
+        self.writes.submit(work)  # `run_in_executor` with `shield` costs a single writer 8 % more processor time
+        return await job

@@ -574,6 +574,22 @@ def test_slots_are_limited_and_never_idle(most: int, steps: list[tuple[bool, int
         assert not waiting or len(holding) == most
 
 
+def test_a_cancelled_caller_waits_for_its_pipeline_thread() -> None:
+    async def scenario() -> None:
+        with ThreadPoolExecutor(1) as pool:
+            proceed = threading.Event()
+            caller = asyncio.create_task(workers_on(pool).run_on_pipeline_thread(proceed.wait, 60))
+            await asyncio.sleep(0)
+            caller.cancel()
+            await asyncio.wait([caller], timeout=0.01)
+            assert not caller.done()
+            proceed.set()
+            await asyncio.wait([caller])
+            assert caller.cancelled()
+
+    asyncio.run(scenario())
+
+
 def test_a_cancelled_transaction_is_applied_and_announced(tmp_path: Path) -> None:
     paused = _PausedReplicator()
 
