@@ -27,8 +27,10 @@ TARGET_BYTES = 256 << 10
 MAX_IN_FLIGHT = 4
 #: Maximum parts of large entries in flight. The second one is sent while the first is being synced.
 MAX_PARTS_IN_FLIGHT = 2
-#: Seconds for which a record waits for the dry runs of other projects.
-GROUP_SECONDS = 0.02
+#: A record waits for the batches of other projects, until none has started or ended for STALL_SECONDS, and at most for
+#: GROUP_SECONDS. Without this, a commit costs 1.6 times the processor time when 20 projects write.
+STALL_SECONDS = 0.02
+GROUP_SECONDS = 0.1
 
 ProposalStatus = Literal["open", "committed", "not_leader", "unknown"]
 
@@ -53,29 +55,36 @@ class ProposalBatcher:
         self._waiting: deque[PendingProposal] = deque()
         self._bytes = 0
         self._in_flight = 0
-        #: One token for each running dry run, and the time at which the oldest waiting entry stops waiting for them.
+        #: One token for each batch that the next record waits for, and the time at which it stops waiting.
         self._expected: set[object] = set()
         self._due = 0.0
+        self._stall_timer: asyncio.TimerHandle | None = None
         #: The remaining parts of each large entry.
         self._large: deque[deque[PendingProposal]] = deque()
         self._parts_in_flight = 0
 
     @contextmanager
     def expecting_entry(self) -> Iterator[None]:
-        """Keep the next record open for an entry that is being prepared. Event loop's thread."""
+        """Keep the next record open while a batch works on a thread. Event loop's thread."""
         token = object()
-
-        def stop_waiting() -> None:
-            self._expected.discard(token)
-            self._send_if_ready()
-
         self._expected.add(token)
-        timer = asyncio.get_running_loop().call_later(GROUP_SECONDS, stop_waiting)
+        self._note_progress()
         try:
             yield
         finally:
-            timer.cancel()
-            stop_waiting()
+            self._expected.discard(token)
+            self._note_progress()
+            self._send_if_ready()
+
+    def _note_progress(self) -> None:
+        if self._stall_timer is not None:
+            self._stall_timer.cancel()
+        if self._expected:
+            self._stall_timer = asyncio.get_running_loop().call_later(STALL_SECONDS, self._stop_expecting)
+
+    def _stop_expecting(self) -> None:
+        self._expected.clear()
+        self._send()
 
     def add(self, proposals: Sequence[PendingProposal]) -> None:
         """Propose the records of one entry."""

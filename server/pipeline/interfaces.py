@@ -18,8 +18,8 @@ class Replicator(Protocol):
     """
 
     def expecting_entry(self) -> AbstractContextManager[None]:
-        """Surrounds a dry run, so that entries of other projects can wait briefly and be replicated together with its
-        entry. Event loop's thread."""
+        """Surrounds work that an entry is likely to follow: a dry run, or applying the previous entry. Entries of other
+        projects wait briefly, to be replicated together with it. Event loop's thread."""
 
     def propose(self, log: ProjectLog, records: Sequence[LogRecord], entry: LogEntry) -> PendingReplication:
         """Start to replicate the next entry of a log."""

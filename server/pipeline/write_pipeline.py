@@ -146,23 +146,30 @@ class WritePipeline:
         Raises apsw errors if a file is broken. The caller must close the project then, and also after cancelling this.
         """
         delivered = Delivered()
+
+        def propose(
+            admitted: AdmittedBatch, results: Sequence[ExecutionResult]
+        ) -> tuple[ProposedBatch, ReplicationResult | None]:
+            proposed = self._propose_batch(admitted, results, memory)
+            # A single server has nothing to wait for. Applying in a call of its own costs one writer a tenth more.
+            return proposed, self._apply(proposed, delivered)
+
         try:
             while True:
                 if self.has_unapplied:  # entries that the cluster ordered before this batch
                     await in_thread(self._replica.catch_up, delivered)
 
-                # Admit, dry-run and propose. These share a call, because each switch of threads costs time.
                 if isolate is not None and runs_foreign_sql(batch, self._contract):
-                    proposed = await self._dry_run_isolated(batch, in_thread, isolate, memory)
+                    admitted, results = await self._dry_run_isolated(batch, in_thread, isolate)
+                    proposed, result = await in_thread(propose, admitted, results)
                 else:
                     with self._replicator.expecting_entry():
-                        proposed = await in_thread(self._dry_run, batch, memory)
+                        proposed, result = await in_thread(lambda: propose(*self._dry_run(batch)))
 
-                # Replicate, then log and apply. A large entry arrives in several parts.
-                result = None
-                while result is None:
+                while result is None:  # the cluster replicates; a large entry arrives in several parts
                     await proposed.replication.wait()
-                    result = await in_thread(self._apply, proposed, delivered)
+                    with self._replicator.expecting_entry():
+                        result = await in_thread(self._apply, proposed, delivered)
 
                 if result == "committed":
                     return _result(proposed.answers, delivered)
@@ -304,15 +311,14 @@ class WritePipeline:
         assert self._executor.contract is not None, "set_contract() comes first"
         return self._executor.contract
 
-    def _dry_run(self, batch: Sequence[Mutation], memory: Reservation | None) -> ProposedBatch:
-        """Admit a batch, dry-run it on this thread and propose its entry."""
+    def _dry_run(self, batch: Sequence[Mutation]) -> tuple[AdmittedBatch, list[ExecutionResult]]:
+        """Admit a batch and dry-run it on this thread."""
         admitted = self._admit(batch)
-        results = self._repairing_data(self._executor.dry_run, admitted.mutations)
-        return self._propose_batch(admitted, results, memory)
+        return admitted, self._repairing_data(self._executor.dry_run, admitted.mutations)
 
     async def _dry_run_isolated(
-        self, batch: Sequence[Mutation], in_thread: InThread, isolate: Isolate, memory: Reservation | None
-    ) -> ProposedBatch:
+        self, batch: Sequence[Mutation], in_thread: InThread, isolate: Isolate
+    ) -> tuple[AdmittedBatch, list[ExecutionResult]]:
         """Like `_dry_run`, but in a query process. No thread waits for it."""
 
         def admit() -> tuple[AdmittedBatch, set[Touched]]:
@@ -325,7 +331,7 @@ class WritePipeline:
         except apsw.Error as problem:
             await in_thread(self._repair_data, problem)
             results = await isolate(self._contract, admitted.mutations, touched)
-        return await in_thread(self._propose_batch, admitted, results, memory)
+        return admitted, results
 
     def _admit(self, batch: Sequence[Mutation]) -> AdmittedBatch:
         """A retried mutation keeps its first answer. If there are new ones, get data.db ready for their dry run."""

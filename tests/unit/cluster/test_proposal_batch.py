@@ -8,9 +8,9 @@ from concurrent.futures import Future
 import pytest
 
 from sharelite.cluster.proposal_batch import (
-    GROUP_SECONDS,
     MAX_IN_FLIGHT,
     MAX_PARTS_IN_FLIGHT,
+    STALL_SECONDS,
     TARGET_BYTES,
     PendingProposal,
     ProposalBatcher,
@@ -79,7 +79,7 @@ def test_a_record_does_not_wait_for_a_slow_dry_run() -> None:  # K341
     async def scenario() -> None:
         with outbox.expecting_entry():
             outbox.add([proposal(b"x")])
-            await asyncio.sleep(2 * GROUP_SECONDS)
+            await asyncio.sleep(2 * STALL_SECONDS)
             assert len(port.proposed) == 1
 
     asyncio.run(scenario())
