@@ -1,7 +1,8 @@
 """Copies the snapshots that the leader publishes, so that their URLs outlive it (SPEC K76).
 
 Only chunks that this node lacks are fetched. A failed copy is not fatal: `peer_snapshots.py` serves the URL from
-another node, and the next snapshot is copied again. Event loop's thread.
+another node, and the next snapshot is copied again. Chunks that a reader finds damaged are fetched again (SPEC I17).
+Event loop's thread.
 """
 
 from __future__ import annotations
@@ -32,15 +33,17 @@ class SnapshotCopies:
         self._peers = peers
         #: Version and hash of the next snapshot to copy, by project.
         self._waiting: dict[str, tuple[int, str]] = {}
+        self._damaged: set[str] = set()
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._transfers = asyncio.Semaphore(CONCURRENCY)
         self._closed = False
+        loop = asyncio.get_running_loop()
+        catalog.snapshot_stores.on_damage.append(lambda project: loop.call_soon_threadsafe(self._on_damage, project))
 
     def copy(self, project: str, version: int, hash: str) -> None:
         """Copy a snapshot in the background."""
         self._waiting[project] = (version, hash)
-        if project not in self._tasks and not self._closed:
-            self._tasks[project] = asyncio.create_task(self._copy_waiting(project))
+        self._start(project)
 
     async def close(self) -> None:
         self._closed = True
@@ -50,16 +53,35 @@ class SnapshotCopies:
         if tasks:
             await asyncio.wait(tasks)
 
+    def _on_damage(self, project: str) -> None:
+        if not self._catalog.is_leader:  # the leader publishes a new snapshot instead
+            self._damaged.add(project)
+            self._start(project)
+
+    def _start(self, project: str) -> None:
+        if project not in self._tasks and not self._closed:
+            self._tasks[project] = asyncio.create_task(self._copy_waiting(project))
+
     async def _copy_waiting(self, project: str) -> None:
         try:
-            while project in self._waiting:
-                version, hash = self._waiting.pop(project)
+            while project in self._waiting or project in self._damaged:
                 try:
-                    await self._copy(project, version, hash)
+                    if project in self._waiting:
+                        await self._copy(project, *self._waiting.pop(project))
+                    else:
+                        self._damaged.remove(project)
+                        await self._repair(project)
                 except (ShareliteError, OSError, apsw.Error) as problem:
-                    logger.info("project %s: the snapshot of version %d was not copied: %s", project, version, problem)
+                    logger.info("project %s: a snapshot was not copied: %s", project, problem)
         finally:
             del self._tasks[project]
+
+    async def _repair(self, project: str) -> None:
+        """Verify the chunks of the newest snapshot, and fetch the damaged ones. A copy only notices missing files."""
+        snapshot = await asyncio.to_thread(self._catalog.snapshot_stores.of(project).newest)
+        if snapshot is not None:
+            async with self._transfers:
+                await self._peers.fetch_range(snapshot, 0, snapshot.manifest.size)
 
     async def _copy(self, project: str, version: int, hash: str) -> None:
         stores = self._catalog.snapshot_stores

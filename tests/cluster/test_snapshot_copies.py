@@ -9,6 +9,7 @@ from typing import Any
 from unittest.mock import AsyncMock
 
 import apsw
+import httpx
 import pytest
 
 from sharelite.config import SnapshotPolicy
@@ -184,6 +185,23 @@ def test_a_snapshot_reveals_a_damaged_page_of_a_follower(cluster: InProcessClust
     write(cluster, "a", project, "two", row="n", counter=3)
     assert publish(cluster, project) == 200
     assert_same_snapshot(cluster, project, "two")
+
+
+@pytest.mark.parametrize("is_missing", [False, True])
+def test_a_follower_fetches_a_damaged_chunk_again(cluster: InProcessCluster, is_missing: bool) -> None:  # I17, K76
+    project = long_row_project(cluster)
+    assert publish(cluster, project) == 200
+    wait_until_copied(cluster, project)
+    node = followers(cluster)[0]
+    url = snapshot(cluster, node, project)["url"]
+    for chunk in (cluster.folder / node / "chunks").iterdir():
+        chunk.unlink()
+        if not is_missing:
+            chunk.write_bytes(b"damaged")
+    with httpx.Client(base_url=cluster[node].http.base_url, headers={"connection": "close"}) as http:
+        assert http.get(url).status_code == 500
+        wait_for(lambda: http.get(url).status_code == 200)
+    assert_same_snapshot(cluster, project, LONG)
 
 
 def test_followers_retain_as_many_snapshots_as_the_leader(cluster: InProcessCluster) -> None:  # I11, K76
