@@ -19,7 +19,7 @@ from ..sql import reads, sql_responses
 from ..sql.reads import OnRows, VersionGone, timeout_for
 from ..sql.row_spool import Spool
 from ..sql.sql_requests import SqlRequest
-from ..sql.statement_kind import kind, names
+from ..sql.statement_kind import controls_transaction, kind, names
 from ..sql.statement_runner import Description, approximate_size, check_response_size
 from .sql_definitions import is_rebuild
 
@@ -79,7 +79,7 @@ def check(request: SqlRequest) -> None:
     if "transaction" not in request.kinds:
         return
     for index, statement in enumerate(request.statements):
-        if kind(statement.sql) == "transaction":
+        if controls_transaction(statement.sql):
             raise BadRequest(
                 f"statements/{index}: use POST .../transactions or websocket messages to control transactions. "
                 "The statements of one request already are one transaction"

@@ -43,8 +43,7 @@ async def answer_follower(services: Services, follower: str, request: SqlForLead
                 transaction = None if step.transaction is None else sql.transaction(step.transaction)
                 with Reservation(services.catalog.memory, f"user {request.identity.user}") as memory:
                     memory.add(len(step.statements))
-                    statements = await offload_if_large(mutation_codec.decode, step.statements, len(step.statements))
-                    run = SqlRequest(statements, step.atomic, step.id)
+                    run = await offload_if_large(_decode, step, len(step.statements))
                     response = await (sql.run(run) if transaction is None else sql.run_in(transaction, run))
             case CommitStep():
                 outcome = mutation_codec.encode(await sql.commit(step.transaction, step.id, step.tag))
@@ -57,3 +56,8 @@ async def answer_follower(services: Services, follower: str, request: SqlForLead
     if transaction is not None and transaction.ended is None:
         state = TransactionState(transaction.id, transaction.version, transaction.writing)
     return SqlFromLeader(node.visible_index, response, outcome, state, failure)
+
+
+def _decode(step: RunStep) -> SqlRequest:
+    """Classifying long statements takes much longer than decoding them."""
+    return SqlRequest(mutation_codec.decode(step.statements), step.atomic, step.id)

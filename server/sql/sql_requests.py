@@ -52,7 +52,8 @@ class SqlRequest(Struct, frozen=True):
     kinds: frozenset[Kind] = frozenset()
 
     def __post_init__(self) -> None:
-        force_setattr(self, "kinds", frozenset([kind(statement.sql) for statement in self.statements]))
+        texts = {statement.sql for statement in self.statements}  # a long prepared statement can be used many times
+        force_setattr(self, "kinds", frozenset(map(kind, texts)))
 
     @property
     def reads(self) -> bool:

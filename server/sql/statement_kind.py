@@ -61,6 +61,11 @@ def _kind(sql: str) -> Kind:
 _kind_of_short = lru_cache(1024)(_kind)
 
 
+def controls_transaction(sql: str) -> bool:
+    """Whether `kind` is `transaction`. Unlike `kind`, this is quick for every statement."""
+    return first_word(sql) in _TRANSACTION
+
+
 def check_text(sql: str) -> None:
     """Raises Rejected if the text contains U+0000, at which SQLite would stop reading."""
     if (at := sql.find("\0")) >= 0:

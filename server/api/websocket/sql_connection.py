@@ -32,7 +32,8 @@ from ...sync.session_actions import close_code
 logger = logging.getLogger(__name__)
 #: Requests that are received while another one is processed.
 MAX_QUEUED_REQUESTS = 16
-#: Longer requests (in characters) are decoded in a thread, because they would block the event loop.
+#: Longer requests are decoded in a thread, because they would block the event loop. In characters, including the
+#: prepared statements that they may use.
 LARGE_CHARACTERS = 64 << 10
 #: Limits of the prepared statements of a connection: their number, and the characters of all texts together.
 MAX_PREPARED = 1000
@@ -267,7 +268,7 @@ class SqlConnection:
 
     async def _sql(self, session: SqlSession, n: int, text: str) -> None:
         """Send rows as they arrive, then the answer."""
-        if len(text) > LARGE_CHARACTERS:
+        if len(text) + self._prepared_characters > LARGE_CHARACTERS:
             request = await asyncio.to_thread(sql_requests.decode, text, self._prepared)
         else:
             request = sql_requests.decode(text, self._prepared)
@@ -278,8 +279,12 @@ class SqlConnection:
                 else:
                     await self._send_message("rows", n=n, **_members(piece))
 
+    @property
+    def _prepared_characters(self) -> int:
+        return sum(map(len, self._prepared.values()))
+
     async def _prepare(self, session: SqlSession, message: _SqlMessage) -> None:
-        size = sum(map(len, self._prepared.values())) + len(message.sql)
+        size = self._prepared_characters + len(message.sql)
         if len(self._prepared) >= MAX_PREPARED or size > MAX_PREPARED_TEXT:
             raise RateLimited("prepared statements", 1.0, "release some with `finalize`")
         more: dict[str, Any] = {"columns": [], "types": [], "parameters": 0, "names": None, "reads": False}
