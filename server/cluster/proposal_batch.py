@@ -28,7 +28,7 @@ MAX_IN_FLIGHT = 4
 #: Maximum parts of large entries in flight. The second one is sent while the first is being synced.
 MAX_PARTS_IN_FLIGHT = 2
 #: A record waits for the batches of other projects, until none has started or ended for STALL_SECONDS, and at most for
-#: GROUP_SECONDS. Without this, a commit costs 1.6 times the processor time when 20 projects write.
+#: GROUP_SECONDS. Without this, a commit costs about a quarter more processor time when 20 projects write.
 STALL_SECONDS = 0.02
 GROUP_SECONDS = 0.1
 
