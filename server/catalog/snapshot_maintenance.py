@@ -42,7 +42,11 @@ class SnapshotMaintenance(LogFollower):
         loop = asyncio.get_running_loop()
         self._swept_at = self._retired_at = loop.time()
         self._retired_everywhere_at = 0.0
-        catalog.snapshot_stores.on_damage.append(lambda project: loop.call_soon_threadsafe(self.wake, project))
+        catalog.snapshot_stores.on_damage.append(lambda project: loop.call_soon_threadsafe(self._on_damage, project))
+
+    def _on_damage(self, project: str) -> None:
+        if not self.has_work(project):  # a change postpones the run, and clients repeat their failed reads
+            self.wake(project)
 
     def wants(self, project: str) -> bool:
         opened = self._catalog.opened(project)

@@ -23,6 +23,7 @@ from sharelite.catalog.snapshot_maintenance import snapshot_schedule
 from sharelite.config import SnapshotPolicy
 from sharelite.storage.snapshots.signed_urls import SignatureInvalid, Signer
 from tests.support.server_thread import ServerThread
+from tests.support.waiting import wait_for
 
 
 async def login(token: str | None, connection: Any) -> Identity | None:
@@ -313,6 +314,17 @@ def test_a_damaged_older_snapshot_is_gone_and_names_its_successor(
     assert code(anonymous(server, url)) == (500, "damaged")
     assert code(anonymous(server, url)) == (410, "gone")
     assert anonymous(server, server.http.get(url.partition("?")[0]).json()["snapshot"]["url"]).status_code == 200
+
+
+def test_failing_reads_do_not_postpone_the_repair_of_a_chunk(tmp_path: Path) -> None:  # I17
+    policy = SnapshotPolicy(quiet_seconds=0.5, min_interval_seconds=0.0, max_lag_seconds=1e6)
+    with ServerThread(tmp_path / "data", snapshots=policy) as serving:
+        created = serving.project()
+        url = snapshot(serving, created)["url"]
+        for chunk in (tmp_path / "data" / "chunks").iterdir():
+            chunk.unlink()
+        wait_for(lambda: anonymous(serving, url).status_code != 500)
+        assert anonymous(serving, snapshot(serving, created)["url"]).status_code == 200
 
 
 def test_an_edited_project_is_snapshotted_automatically(tmp_path: Path) -> None:  # I13
