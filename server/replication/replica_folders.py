@@ -115,7 +115,7 @@ class ReplicaFolders(ProjectFolders):
     def withdrawn(self) -> dict[str, ReplicaFault]:
         """The projects marked by `withdraw`, with the reasons."""
         markers = (self._data / "projects").glob(f"*/{WITHDRAWN_MARKER}")
-        return {marker.parent.name: msgspec.json.decode(marker.read_bytes(), type=ReplicaFault) for marker in markers}
+        return {marker.parent.name: _read_fault(marker) for marker in markers}
 
     def has_files(self, project: str) -> bool:
         return self._databases(project).log_path.exists()
@@ -198,3 +198,11 @@ class ReplicaFolders(ProjectFolders):
         project = databases.project
         apply_queue = self._cluster.apply_queue(project)
         return open_pipeline(databases, self._cluster, self._functions_of(project), epoch, apply_queue)
+
+
+def _read_fault(marker: Path) -> ReplicaFault:
+    """A damaged marker may have said that the files are incomplete, so they are not trusted."""
+    try:
+        return msgspec.json.decode(marker.read_bytes(), type=ReplicaFault)
+    except (msgspec.DecodeError, UnicodeError):
+        return ReplicaFault(f"its file `{WITHDRAWN_MARKER}` is damaged", is_being_copied=True)

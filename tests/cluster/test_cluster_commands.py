@@ -13,10 +13,11 @@ from pathlib import Path
 from typing import Any
 
 import httpx
+import msgspec
 import pytest
 
 from sharelite.cluster.cluster_config import read_cluster_config
-from sharelite.replication.replica_folders import WITHDRAWN_MARKER
+from sharelite.replication.replica_folders import WITHDRAWN_MARKER, ReplicaFault
 from tests.support.cluster_workload import position
 from tests.support.command_line import error_of, output_of
 from tests.support.foreign_databases import SAMPLE, database_bytes
@@ -153,7 +154,7 @@ def test_a_node_with_a_project_out_of_service_cannot_leave(growing: GrowingClust
     a, project = in_a_cluster(growing)
     a.stop()
     marker = a.data / "projects" / project / WITHDRAWN_MARKER
-    marker.write_text("no majority of the nodes has the same data")
+    marker.write_bytes(msgspec.json.encode(ReplicaFault("no majority of the nodes has the same data")))
     assert f"project {project} is out of service" in error_of("cluster", "leave", a.data)
     a.start()  # the only member is a majority
     wait_for(lambda: not marker.exists())

@@ -15,6 +15,7 @@ from sharelite.__main__ import sharelite
 from sharelite.config import BackupPolicy
 from sharelite.replication.catch_up import PAGE_BYTES
 from sharelite.replication.file_copies import FetchLog
+from sharelite.replication.replica_folders import WITHDRAWN_MARKER
 from sharelite.storage.folder_store import open_backup
 from tests.support.backup_stores import wait_for_backup
 from tests.support.import_export import import_file
@@ -95,6 +96,19 @@ def test_a_project_whose_files_are_missing_is_fetched_at_its_next_use(cluster: I
     cluster.start(node)
     wait_for(lambda: status(cluster, node, project) == 200)
     assert texts(cluster, node, project) == ["kept"]
+
+
+def test_a_replica_with_a_damaged_marker_is_fetched_again(cluster: InProcessCluster) -> None:  # K71, K84
+    project = cluster.project()
+    write(cluster, "a", project, "kept")
+    node = followers(cluster)[0]
+    texts(cluster, node, project, "?level=strict")
+    take_offline(cluster, node)
+    folder = cluster.folder / node / "projects" / project
+    (folder / WITHDRAWN_MARKER).write_bytes(b"\xff")
+    cluster.start(node)
+    wait_for(lambda: status(cluster, node, project) == 200)
+    assert (folder / "log.db.diverged").exists() and texts(cluster, node, project) == ["kept"]
 
 
 def without_majority(cluster: InProcessCluster) -> tuple[str, str]:
