@@ -10,9 +10,9 @@ from collections.abc import Iterable
 
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from sharelite.errors import Unauthenticated
-from sharelite.tokens import Keyring
-from tests.unit.test_auth import HS256, forged, jwks, keyring
+from sharelite.access.tokens import Keyring
+from sharelite.common.errors import Unauthenticated
+from tests.unit.access.test_auth import HS256, forged, jwks, keyring
 
 from .figure import Bench, Figure
 

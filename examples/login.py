@@ -14,8 +14,7 @@ from starlette.responses import HTMLResponse, RedirectResponse, Response
 from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
-from sharelite.app import create_app
-from sharelite.auth import Identity, Role
+from sharelite.app import Identity, Role, create_app
 
 SECRET = secrets.token_hex(32)  # in production, a fixed secret from your configuration
 SESSION_SECONDS = 12 * 3600

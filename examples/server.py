@@ -10,8 +10,7 @@ from starlette.applications import Starlette
 from starlette.routing import Mount
 from starlette.staticfiles import StaticFiles
 
-from sharelite.app import create_app
-from sharelite.sync.function_transaction import Transaction
+from sharelite.app import Transaction, create_app
 
 sharelite = create_app("data", contracts="contracts")
 

@@ -14,9 +14,9 @@ import urllib.request
 from pathlib import Path
 
 from sharelite.cli.command_failed import CommandFailed
-from sharelite.cli.demo import CONTRACT, PROJECT, batches_to_load, packaged_operations
+from sharelite.cli.commands.demo import CONTRACT, PROJECT, batches_to_load, packaged_operations
 from sharelite.cli.remote_server import RemoteServer
-from sharelite.errors import ShareliteError
+from sharelite.common.errors import ShareliteError
 
 ROOT = Path(__file__).resolve().parent.parent
 NODES = {"a": 8081, "b": 8082, "c": 8083}

@@ -5,16 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
-from sharelite.schema import (
-    contract_document,
-    keywords,
-    pattern_matching,
-    patterns,
-    stored_triggers,
-    table_layout,
-    table_options,
-)
+from sharelite.schema import contract_document, keywords
 from sharelite.schema import vocabulary as words
+from sharelite.schema.tables import stored_triggers, table_layout, table_options
+from sharelite.schema.validation import pattern_matching, patterns
 
 PAGE = Path(__file__).resolve().parents[1] / "docs/contract.md"
 #: The rest of the page is generated.

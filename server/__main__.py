@@ -16,7 +16,7 @@ from rich.console import Console
 from rich.markup import escape
 
 from . import __version__
-from .errors import ShareliteError
+from .common.errors import ShareliteError
 
 #: Commands with their short help. Each lives in the module `cli/<name>.py`, which is imported on first use.
 COMMANDS = {
@@ -49,7 +49,7 @@ class LazyGroup(click.Group):
 
     def get_command(self, context: click.Context, name: str) -> click.Command | None:
         file, attribute = MODULES.get(name, (name, name))
-        module = f"{__package__}.cli.{file}"
+        module = f"{__package__}.cli.commands.{file}"
         if name not in COMMANDS or find_spec(module) is None:
             return None
         gc.disable()  # imported modules are never garbage; collecting took 10 % of the start time

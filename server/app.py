@@ -23,13 +23,13 @@ from msgspec import Struct
 from starlette.applications import Starlette
 from starlette.types import ASGIApp
 
+from .access.auth import Authenticate, local
 from .api import embedded
 from .api.http.backend import Backend
 from .api.http.leader_proxy import LeaderProxy, forwarded_request_handler
 from .api.http.middleware import RequestGuard
-from .api.http.routes import all_routes
+from .api.http.routes.route_table import all_routes
 from .api.websocket.websockets import WebSockets
-from .auth import Authenticate, local
 from .backup.backup_scheduler import BackupScheduler
 from .backup.backup_worker import BackupWorker
 from .backup.restore_service import RestoreService
@@ -42,13 +42,13 @@ from .catalog.text_compaction import TextCompaction
 from .cluster.cluster_config import ClusterConfig
 from .cluster.node_links import NodeLinks
 from .cluster.raft_port import RaftPort
+from .common.errors import ShareliteError, Unavailable
+from .common.metrics import Metrics
+from .common.model import Commit, Result, Statement
 from .config import LOOPBACK_HOSTS, BackupPolicy, Limits, Settings, SnapshotPolicy
-from .errors import ShareliteError, Unavailable
-from .metrics import Metrics
-from .model import Commit, Result, Statement
-from .project.isolated_validation import validate_in_query_processes
-from .project.queries import QueryProcesses
-from .project.worker_pool import Workers
+from .project.sql.isolated_validation import validate_in_query_processes
+from .project.sql.queries import QueryProcesses
+from .project.workers import Workers
 from .replication.cluster_node import ClusterNode
 from .replication.forwarded_requests import ForwardedRequest
 from .replication.joining import resolve_identity
@@ -66,12 +66,18 @@ from .storage.node_identity import ClusterIdentity, NodeIdentity, finish_leaving
 from .storage.snapshots.chunk_worker import ChunkWorker
 from .storage.snapshots.signed_urls import Signer, signer
 from .storage.snapshots.snapshot_store import SnapshotStores
-from .sync.server_functions import DEFAULT_TIMEOUT_SECONDS, ServerFunction
+from .sync.mutations.server_functions import DEFAULT_TIMEOUT_SECONDS, ServerFunction
 from .transfer.export_service import ExportService
 from .transfer.import_service import ImportService
 
 if TYPE_CHECKING:
-    from .sync.server_functions import Function
+    from .sync.mutations.server_functions import Function
+from .access.auth import Identity, Role
+from .access.tokens import load_keys
+from .sync.mutations.function_transaction import Transaction
+
+#: What an application needs to embed the server. Its settings are in `sharelite.config`.
+__all__ = ["Identity", "Role", "Sharelite", "Transaction", "create_app", "load_keys"]
 
 logger = logging.getLogger(__name__)
 #: Threads for writes and for reads; they mostly wait for the disk, or for Raft.
@@ -131,7 +137,7 @@ def create_app(
 
 def _key_authenticator(path: Path) -> Authenticate:
     """Imports the token module only if needed: it takes a seventh of the start time."""
-    from .tokens import load_keys
+    from .access.tokens import load_keys
 
     return load_keys(path)
 

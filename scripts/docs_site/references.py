@@ -11,7 +11,7 @@ import click
 from sharelite.__main__ import sharelite
 from sharelite.api.http.error_responses import STATUS
 from sharelite.api.http.openapi import document
-from sharelite.api.http.routes import all_routes
+from sharelite.api.http.routes.route_table import all_routes
 
 Json = dict[str, Any]
 

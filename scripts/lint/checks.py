@@ -10,6 +10,7 @@ CHECKS = (
     layers.client_layers,
     layers.public_entries,
     layers.replaceable_libraries,
+    layers.folder_sizes,
     layers.installed_packages,
     conventions.forbidden_patterns,
     conventions.unique_names,

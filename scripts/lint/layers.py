@@ -7,6 +7,7 @@ import json
 import posixpath
 import re
 import tomllib
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from graphlib import CycleError, TopologicalSorter
 from typing import NamedTuple
@@ -26,16 +27,13 @@ SERVER_LAYERS: Layers = (
     ("replication",),
     ("transfer", "backup"),
     ("catalog",),
-    ("project", "auth", "tokens"),
+    ("project", "access"),
     ("pipeline",),
     PEERS,
     ("schema",),
-    ("child_process", "worker_process"),
-    (
-        "model", "errors", "constraint_codes", "json_values", "imported_schema", "config", "logs", "metrics", "names",
-        "budget", "platforms", "sql_syntax", "tcp_keepalive",
-    ),
-)  # fmt: skip
+    ("processes",),
+    ("common", "config", "platforms"),
+)
 CLIENT_LAYERS: Layers = (
     ("index", "sqljs", "plugin", "tables", "devtools", "formily", "tools"),
     ("forms",),
@@ -50,6 +48,8 @@ CLIENT_LAYERS: Layers = (
     ("engine",),
     ("api", "typed", "values", "errors", "zh", "callbacks", "defined", "memo"),
 )
+#: In one folder of the server, so that a listing shows its subjects.
+MAX_MODULES = 20
 #: Libraries that only one package of the server may import, so that they can be replaced.
 LIBRARY_HOMES = {"pysyncobj": "cluster", "boto3": "storage", "uvicorn": "cli"}
 
@@ -114,6 +114,13 @@ def replaceable_libraries(sources: Sources) -> Iterator[str]:
             yield f"{place}: import the server's own modules relatively"
         elif library in LIBRARY_HOMES and not place.startswith(f"server/{LIBRARY_HOMES[library]}/"):
             yield f"{place}: only server/{LIBRARY_HOMES[library]}/ may import {library}"
+
+
+def folder_sizes(sources: Sources) -> Iterator[str]:
+    modules = Counter(posixpath.dirname(path) for path, _ in sources.python("server/") if "__init__" not in path)
+    for folder, count in modules.items():
+        if count > MAX_MODULES:
+            yield f"{folder}: has {count} modules; group them by subject"
 
 
 def installed_packages(sources: Sources) -> Iterator[str]:

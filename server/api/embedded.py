@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
-from ..auth import LOCAL, Identity
-from ..model import Commit, Result, Statement
+from ..access.auth import LOCAL, Identity
+from ..common.model import Commit, Result, Statement
 from ..service.feed_access import FeedAccess
 from ..service.project_access import ProjectAccess
 from ..service.services import Services

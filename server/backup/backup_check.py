@@ -9,7 +9,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from ..errors import ShareliteError
+from ..common.errors import ShareliteError
 from ..storage.files import Files
 from ..storage.object_store import ObjectNotFound, ObjectStore, ObjectStoreError
 from .backup_layout import BackupIndex

@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec import Struct
 
-from ..errors import Damaged
+from ..common.errors import Damaged
 from ..storage.snapshots.manifest import CHUNK, Manifest
 
 FORMAT = 1

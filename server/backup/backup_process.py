@@ -9,9 +9,9 @@ import msgspec
 
 from ..config import BackupPolicy
 from ..platforms import system
+from ..processes.worker_process import Request, serve
 from ..storage.files import Files
 from ..storage.folder_store import open_backup
-from ..worker_process import Request, serve
 from .garbage_collection import sweep_if_due
 from .project_restorer import Restorer, fetch_rows, find_project
 from .restore_service import RestoredFiles, RestoreRequest

@@ -21,8 +21,8 @@ from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ProjectRecord
 from ..catalog.log_follower import LogFollower, Schedule
 from ..catalog.project_folders import CATALOG_ID
+from ..common.errors import Damaged, ShareliteError
 from ..config import BackupPolicy
-from ..errors import Damaged, ShareliteError
 from ..storage.snapshots.manifest import Snapshot
 from .backup_worker import BackupWorker
 from .uploader import UploadReport, UploadTask

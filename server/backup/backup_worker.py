@@ -8,10 +8,10 @@ from typing import Any
 
 import msgspec
 
+from ..common.errors import ShareliteError
 from ..config import BackupPolicy
-from ..errors import ShareliteError
+from ..processes.worker_process import ProcessEnded, WorkerProcess
 from ..storage.object_store import ObjectStoreError
-from ..worker_process import ProcessEnded, WorkerProcess
 from .restore_service import RestoredFiles, RestoreRequest
 from .uploader import UploadReport, UploadTask
 

@@ -10,9 +10,9 @@ from typing import NamedTuple
 
 import msgpack
 
-from ..errors import Damaged
-from ..sync import digests
-from ..sync.log_entry import LogRecord
+from ..common.errors import Damaged
+from ..sync.log import digests
+from ..sync.log.log_entry import LogRecord
 from .backup_layout import LogSegment
 
 #: Segments of this size in bytes are final: they are not merged.

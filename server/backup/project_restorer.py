@@ -21,16 +21,16 @@ import apsw
 from msgspec import Struct
 
 from ..catalog.project_folders import COMPLETE_MARKER
-from ..errors import Damaged, NotFound, ShareliteError, is_damage
-from ..names import is_project_id
+from ..common.errors import Damaged, NotFound, ShareliteError, is_damage
+from ..common.names import is_project_id
 from ..storage.files import Files
 from ..storage.object_store import ObjectNotFound, ObjectStore, in_parallel
 from ..storage.project_databases import ProjectDatabases
-from ..sync import digests
-from ..sync.apply_changes import POSITION, DatabaseWriter, Mismatch
-from ..sync.log_entry import LogRecord
-from ..sync.log_recovery import catch_up_with_log, decode_base
-from ..sync.project_log import ProjectLog, last_lost_entry
+from ..sync.log import digests
+from ..sync.log.apply_changes import POSITION, DatabaseWriter, Mismatch
+from ..sync.log.log_entry import LogRecord
+from ..sync.log.log_recovery import catch_up_with_log, decode_base
+from ..sync.log.project_log import ProjectLog, last_lost_entry
 from ..sync.stored_tables import read_tables
 from .backup_layout import (
     PROJECTS,

@@ -14,7 +14,7 @@ from typing import Any
 from msgspec import Struct
 
 from ..catalog.project_folders import CATALOG_ID, RESTORE_FOLDER
-from ..errors import Damaged, ShareliteError
+from ..common.errors import Damaged, ShareliteError
 from ..storage.files import Files
 from ..storage.object_store import ObjectNotFound, ObjectStore, in_parallel
 from .backup_layout import BackupIndex, decode, index_key

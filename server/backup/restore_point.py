@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from msgspec import Struct
 from msgspec.structs import replace
 
-from ..sync.log_entry import LogRecord, decode, encode, entry_time, join, part_count
+from ..sync.log.log_entry import LogRecord, decode, encode, entry_time, join, part_count
 from .log_segments import LogRow, to_record
 
 

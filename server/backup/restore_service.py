@@ -15,9 +15,9 @@ from msgspec import Struct
 from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ProjectRecord
 from ..catalog.project_folders import RESTORE_FOLDER
-from ..errors import AlreadyExists, Conflict
-from ..names import valid_project_name
-from ..project.worker_pool import uncancelled
+from ..common.cancellation import uncancelled
+from ..common.errors import AlreadyExists, Conflict
+from ..common.names import valid_project_name
 from .project_restorer import RestoreResult
 from .restore_point import RestorePoint
 

@@ -21,9 +21,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from ..catalog.project_folders import CATALOG_ID, COMPLETE_MARKER
+from ..common.errors import Damaged, ShareliteError, is_damage
+from ..common.model import Base
 from ..config import BackupPolicy
-from ..errors import Damaged, ShareliteError, is_damage
-from ..model import Base
 from ..platforms import system
 from ..storage.checksums import PAGE_SIZE
 from ..storage.files import Files
@@ -32,10 +32,10 @@ from ..storage.project_databases import HISTORY_LOST_MARKER
 from ..storage.snapshots.chunk_store import ChunkStore
 from ..storage.snapshots.manifest import CHUNK, Manifest, SnapshotHash, read_manifest
 from ..storage.snapshots.snapshot_store import BASE_SNAPSHOT
-from ..sync import digests
-from ..sync.apply_changes import POSITION, describe_file_error
-from ..sync.log_recovery import decode_base
-from ..sync.project_log import last_commit_time, last_complete_position, last_lost_entry, read_entries, read_records
+from ..sync.log import digests
+from ..sync.log.apply_changes import POSITION, describe_file_error
+from ..sync.log.log_recovery import decode_base
+from ..sync.log.project_log import last_commit_time, last_complete_position, last_lost_entry, read_entries, read_records
 from .backup_layout import (
     FORMAT,
     PROJECTS,

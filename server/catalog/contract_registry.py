@@ -14,12 +14,12 @@ from typing import Any
 import apsw
 from msgspec import Struct
 
-from ..errors import NotFound, NotLeading, NotProcessed, Rejected, ShareliteError
-from ..model import Operation
-from ..names import valid_contract_name
+from ..common.cancellation import uncancelled
+from ..common.errors import NotFound, NotLeading, NotProcessed, Rejected, ShareliteError
+from ..common.model import Operation
+from ..common.names import valid_contract_name
 from ..project.contract_change import UpgradeReport
 from ..project.project import Project
-from ..project.worker_pool import uncancelled
 from ..schema.contract import Contract
 from .catalog_records import ContractRecord, ProjectRecord
 from .open_projects import OpenProjects

@@ -15,16 +15,16 @@ from typing import Any
 import apsw
 from msgspec import Struct
 
-from ..errors import Damaged
+from ..common.errors import Damaged
 from ..storage.files import Files
 from ..storage.project_databases import ProjectDatabases
 from ..storage.snapshots.chunk_store import ChunkStore
 from ..storage.snapshots.manifest import CHUNK, parse_name, read_manifest
 from ..storage.snapshots.snapshot_store import BASE_SNAPSHOT, FOLDER
-from ..sync import digests
-from ..sync.apply_changes import POSITION, describe_file_error
-from ..sync.log_recovery import catch_up_with_log
-from ..sync.project_log import ENTRIES_AFTER, ProjectLog, published_snapshots
+from ..sync.log import digests
+from ..sync.log.apply_changes import POSITION, describe_file_error
+from ..sync.log.log_recovery import catch_up_with_log
+from ..sync.log.project_log import ENTRIES_AFTER, ProjectLog, published_snapshots
 from ..sync.stored_tables import read_tables
 from .project_folders import CATALOG_ID
 

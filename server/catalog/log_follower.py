@@ -21,8 +21,8 @@ from typing import NamedTuple
 import apsw
 from msgspec import Struct
 
-from ..errors import NotFound, ShareliteError
-from ..model import EncodedCommit
+from ..common.errors import NotFound, ShareliteError
+from ..common.model import EncodedCommit
 from .catalog import Catalog
 
 logger = logging.getLogger(__name__)

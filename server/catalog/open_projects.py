@@ -10,7 +10,7 @@ import logging
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import AbstractAsyncContextManager
 
-from ..errors import ProjectStopped, ShareliteError
+from ..common.errors import ProjectStopped, ShareliteError
 from ..project.project import Project
 from .project_lifecycle import (
     STATES,

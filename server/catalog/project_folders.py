@@ -12,16 +12,16 @@ from typing import NamedTuple
 
 import apsw
 
+from ..common.errors import Damaged, Unavailable
+from ..common.model import Base, MergeSource
 from ..config import Limits
-from ..errors import Damaged, Unavailable
-from ..model import Base, MergeSource
 from ..pipeline.write_pipeline import WritePipeline
 from ..platforms import system
 from ..project.open_pipeline import commit_first_version
 from ..project.project import Project
 from ..project.project_interfaces import Replication
-from ..project.snapshot_publisher import Publisher
-from ..project.worker_pool import Workers
+from ..project.snapshots.snapshot_publisher import Publisher
+from ..project.workers import Workers
 from ..schema.contract import Contract
 from ..storage.disk_errors import check_disk
 from ..storage.files import Files
@@ -29,9 +29,9 @@ from ..storage.project_databases import HISTORY_LOST_MARKER, ProjectDatabases
 from ..storage.project_summaries import ProjectSummary
 from ..storage.snapshots.manifest import Manifest, encode
 from ..storage.snapshots.snapshot_store import SnapshotStores
-from ..sync.named_versions import list_named_versions
-from ..sync.project_log import last_commit_time, published_snapshots
-from ..sync.server_functions import ServerFunction
+from ..sync.history.named_versions import list_named_versions
+from ..sync.log.project_log import last_commit_time, published_snapshots
+from ..sync.mutations.server_functions import ServerFunction
 
 CATALOG_ID = "0" * 32
 #: Folder in which restored projects are prepared; suffix of the folder that one replaces; and the file that marks a

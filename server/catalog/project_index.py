@@ -7,9 +7,9 @@ from typing import Any, Literal
 
 import apsw
 
-from ..errors import NotFound
-from ..model import Operation
-from ..names import folded
+from ..common.errors import NotFound
+from ..common.model import Operation
+from ..common.names import folded
 from .catalog_records import ProjectRecord, record_fields
 
 PROJECTS = "SELECT * FROM project ORDER BY created, id"

@@ -16,7 +16,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from ..errors import Damaged, DiskError, ShareliteError, Unavailable
+from ..common.errors import Damaged, DiskError, ShareliteError, Unavailable
 
 State = Literal["opening", "open", "closing", "failed"]
 STATES: tuple[State, ...] = ("opening", "open", "closing", "failed")

@@ -7,8 +7,8 @@ import logging
 from collections.abc import Iterable
 from concurrent.futures import Executor
 
+from ..common.errors import Damaged
 from ..config import SnapshotPolicy
-from ..errors import Damaged
 from .catalog import Catalog
 from .log_follower import LogFollower, Schedule
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from ..cluster.single_node import SingleNode
-from ..errors import NotFound
+from ..common.errors import NotFound
 from ..pipeline.log_rebuild import has_hidden_commits, rebuild_log
 from ..pipeline.write_pipeline import WritePipeline
 from ..platforms import system
@@ -18,7 +18,7 @@ from ..storage.disk_errors import disk_errors_explained
 from ..storage.project_databases import HISTORY_LOST_MARKER, ProjectDatabases
 from ..storage.project_summaries import ProjectSummary
 from ..storage.snapshots.snapshot_store import FOLDER
-from ..sync.apply_changes import has_wrong_content
+from ..sync.log.apply_changes import has_wrong_content
 from .catalog_records import CONTRACT
 from .project_folders import (
     CATALOG_ID,

@@ -17,14 +17,14 @@ from math import inf
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
-from ..budget import Reservation, SharedSlots
-from ..errors import DiskError, Rejected, Unavailable
-from ..model import Mutation
-from ..project import shared_text
+from ..common.errors import DiskError, Rejected, Unavailable
+from ..common.model import Mutation
+from ..processes.budget import Reservation, SharedSlots
+from ..processes.worker_process import WorkerProcess
 from ..project.project import Project
-from ..project.shared_text import USER, Compaction, StoredText, TextId
+from ..project.text import shared_text
+from ..project.text.shared_text import USER, Compaction, StoredText, TextId
 from ..schema.contract import Contract
-from ..worker_process import WorkerProcess
 from .catalog import Catalog
 from .log_follower import LogFollower, Schedule
 

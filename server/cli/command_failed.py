@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ..errors import ShareliteError
+from ..common.errors import ShareliteError
 
 
 class CommandFailed(ShareliteError):

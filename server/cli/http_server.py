@@ -22,9 +22,9 @@ from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIO
 from websockets.frames import Frame
 
 from ..api.http import error_responses
-from ..budget import FREE_BYTES
 from ..config import Limits
 from ..platforms import system
+from ..processes.budget import FREE_BYTES
 from .connection_limit import MAX_BUFFERED_BYTES, MAX_CONNECTIONS, ConnectionLimit
 
 LIMITS = Limits()

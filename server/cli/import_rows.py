@@ -11,14 +11,14 @@ import click
 import msgspec
 from rich.progress import TextColumn
 
-from ..sql_syntax import quoted
+from ..common.sql_syntax import quoted
 from .command_failed import CommandFailed
 from .progress import progress_bar
 from .remote_server import RemoteServer
 
 if TYPE_CHECKING:
     from ..schema.contract_table import Table
-    from ..transfer.csv_numbers import DecimalMark
+    from ..transfer.csv.csv_numbers import DecimalMark
     from ..transfer.import_documents import DocumentRow
 
 MAX_CHANGES = 1000

@@ -16,10 +16,10 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
+from ..common.json_values import decode_value
+from ..common.sql_syntax import first_word
 from ..dbapi import Connection, Cursor, connect
 from ..dbapi.driver_statements import parse_ha
-from ..json_values import decode_value
-from ..sql_syntax import first_word
 from .remote_server import RemoteServer, ServerError
 
 MODES = ("table", "line", "csv", "json")

@@ -8,7 +8,7 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from ..names import ID_DIGITS
+from ..common.names import ID_DIGITS
 
 #: Without a terminal, each row is printed in one line.
 UNBOUNDED = 100_000

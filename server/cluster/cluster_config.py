@@ -24,7 +24,7 @@ from pathlib import Path
 import msgspec
 from msgspec import Struct
 
-from ..errors import ShareliteError
+from ..common.errors import ShareliteError
 
 KEY = re.compile(r"[0-9a-fA-F]{64}\Z")
 NAME = re.compile(r"[A-Za-z0-9_-]{1,32}\Z")

@@ -12,8 +12,16 @@ from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, suppress
 from typing import Any, Protocol
 
-from ..errors import BadRequest, MutationOutcomeUnknown, NotLeading, NotProcessed, OutOfOrder, ShareliteError, TooLarge
-from ..model import Mutation, Outcome
+from ..common.errors import (
+    BadRequest,
+    MutationOutcomeUnknown,
+    NotLeading,
+    NotProcessed,
+    OutOfOrder,
+    ShareliteError,
+    TooLarge,
+)
+from ..common.model import Mutation, Outcome
 from . import mutation_codec
 from .cluster_replicator import ClusterReplicator
 from .node_links import INTERNAL, NodeLinks, RemoteError, Unreachable

@@ -1,7 +1,7 @@
 """Encodes mutations and outcomes for transfer between nodes. Types are preserved, and decoding never executes code.
 
-The format is msgpack. Structs of `model.py` are encoded as their name and the fields that differ from the defaults, so
-an older release rejects a new field only if it is used.
+The format is msgpack. Structs of `common/model.py` are encoded as their name and the fields that differ from the
+defaults, so an older release rejects a new field only if it is used.
 """
 
 from __future__ import annotations
@@ -12,12 +12,12 @@ import msgpack
 from msgspec import NODEFAULT, Struct
 from msgspec.structs import fields
 
-from .. import model
-from ..errors import BadRequest
+from ..common import model
+from ..common.errors import BadRequest
 
 VALUE = 1
 TUPLE = 2
-#: The types that can be transferred: the structs and named tuples of `model.py`.
+#: The types that can be transferred: the structs and named tuples of `common/model.py`.
 TYPES: dict[str, type[Any]] = {
     name: kind
     for name, kind in vars(model).items()

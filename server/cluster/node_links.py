@@ -21,8 +21,8 @@ from websockets.asyncio.server import Server, ServerConnection, serve
 from websockets.exceptions import ConnectionClosedOK, WebSocketException
 from websockets.frames import CloseCode
 
-from ..errors import NotProcessed, ShareliteError, TooLarge
-from ..tcp_keepalive import enable_keepalive
+from ..common.errors import NotProcessed, ShareliteError, TooLarge
+from ..common.tcp_keepalive import enable_keepalive
 from .cluster_config import CannotListen
 from .node_messages import (
     AnswerFrame,

@@ -22,8 +22,8 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.hazmat.primitives.serialization import BestAvailableEncryption, Encoding, PrivateFormat
 
-from ..child_process import frame_message, split_messages
-from ..errors import ShareliteError, TooLarge
+from ..common.errors import ShareliteError, TooLarge
+from ..processes.child_process import frame_message, split_messages
 from .raft_port import Member
 
 #: Maximum bytes of a message between Raft processes: a batch of entries or a manifest.

@@ -16,7 +16,7 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Literal
 
-from ..errors import Unavailable
+from ..common.errors import Unavailable
 from .raft_port import Proposal, RaftPort
 from .record_payload import ITEM_BYTES, ProposedEntry, pack
 

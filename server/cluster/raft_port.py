@@ -16,7 +16,7 @@ from typing import Literal, Protocol
 
 from msgspec import Struct
 
-from ..errors import NotProcessed
+from ..common.errors import NotProcessed
 
 #: Outcome of a proposed record. `not_leader`: it was not appended and never will be. `unknown`: leadership or the log
 #: was lost after it was appended, so it may still be delivered later.

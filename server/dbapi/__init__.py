@@ -31,7 +31,7 @@ from .exceptions import (
 )
 
 if TYPE_CHECKING:
-    from ..model import Commit
+    from ..common.model import Commit
 
 apilevel = "2.0"
 #: Threads can share the module and connections, but not cursors.

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from types import TracebackType
 from typing import Any, Literal, Self, TypeVar, cast
 
-from ..sql_syntax import first_word, is_blank
+from ..common.sql_syntax import first_word, is_blank
 from . import exceptions
 from .cursor import Cursor
 from .driver_statements import DDL, SAVEPOINTS, HaCommand, parse_ha, parse_transaction_command

@@ -7,7 +7,7 @@ from itertools import islice
 from string import ascii_lowercase, ascii_uppercase
 from typing import TYPE_CHECKING, Any, Self
 
-from ..sql_syntax import first_word
+from ..common.sql_syntax import first_word
 from .driver_statements import DDL, statements
 from .exceptions import ProgrammingError, ResultLost
 from .type_conversion import Params

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from sqlite3 import complete_statement
 from typing import Literal, NamedTuple
 
-from ..sql_syntax import BLANK, is_blank
+from ..common.sql_syntax import BLANK, is_blank
 
 _CONTROL = re.compile(
     r"(?:(?P<begin>BEGIN)(?:\s+(?P<mode>DEFERRED|IMMEDIATE|EXCLUSIVE))?|(?P<commit>COMMIT|END)|(?P<rollback>ROLLBACK))"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from ..sql_syntax import quoted
+from ..common.sql_syntax import quoted
 
 if TYPE_CHECKING:
     from .connection import Connection

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 from urllib.error import URLError
 
-from ..json_values import decode_value
+from ..common.json_values import decode_value
 
 
 class Warning(Exception):

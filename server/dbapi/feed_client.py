@@ -12,8 +12,8 @@ from contextlib import aclosing
 import httpx
 import msgspec
 
-from ..json_values import commit_from_json
-from ..model import Commit
+from ..common.json_values import commit_from_json
+from ..common.model import Commit
 from .exceptions import DatabaseError, OperationalError, error_from_answer, untrusted
 from .failover import MIN_RETRY_SECONDS, project_id
 from .project_url import ProjectUrl, parse, with_token

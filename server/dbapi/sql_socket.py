@@ -13,8 +13,8 @@ from websockets.exceptions import ConnectionClosed, InvalidHandshake
 from websockets.protocol import State
 from websockets.sync.client import connect
 
-from ..json_values import decode_sql_value
-from ..tcp_keepalive import enable_keepalive
+from ..common.json_values import decode_sql_value
+from ..common.tcp_keepalive import enable_keepalive
 from .exceptions import DataError, InternalError, error_from_answer, untrusted
 from .type_conversion import decode_rows
 

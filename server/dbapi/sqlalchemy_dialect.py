@@ -18,7 +18,7 @@ from sqlalchemy.engine.interfaces import DBAPIConnection, DBAPICursor, Dialect
 from sqlalchemy.engine.reflection import cache
 from sqlalchemy.types import NUMERIC, NullType
 
-from ..sql_syntax import first_word
+from ..common.sql_syntax import first_word
 from .connection import LEVELS, Connection
 from .driver_statements import DDL
 from .exceptions import ConnectionLost

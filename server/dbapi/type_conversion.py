@@ -9,8 +9,8 @@ from typing import Any
 
 import msgspec
 
-from ..json_values import INT64, SAFE_INTEGER, decode_sql_value, encode_sql_value
-from ..model import Value
+from ..common.json_values import INT64, SAFE_INTEGER, decode_sql_value, encode_sql_value
+from ..common.model import Value
 from .exceptions import DataError, ProgrammingError
 
 Params = Sequence[Any] | Mapping[str, Any]

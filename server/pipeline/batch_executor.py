@@ -9,9 +9,8 @@ from typing import Any
 
 import msgspec
 
-from ..budget import Reservation
-from ..errors import Rejected
-from ..model import (
+from ..common.errors import Rejected
+from ..common.model import (
     Commit,
     CommitKind,
     ContractChange,
@@ -25,18 +24,19 @@ from ..model import (
     Rejection,
     Sql,
 )
+from ..processes.budget import Reservation
 from ..schema.contract import Contract
 from ..sql.statement_runner import StatementRunner
 from ..storage.project_databases import ProjectDatabases
 from ..sync import wire_format
-from ..sync.apply_changes import contract_changes
-from ..sync.dry_run import DryRun, ExecutionResult, under_older_contract
-from ..sync.log_entry import LogEntry, PreparedEntry, RecordedOutcome, encode
-from ..sync.long_values import cut_long_values
-from ..sync.open_transaction import WriteConflict
-from ..sync.project_log import ProjectLog, read_commits
-from ..sync.recent_changes import RecentChanges
-from ..sync.server_functions import ServerFunction
+from ..sync.log.apply_changes import contract_changes
+from ..sync.log.log_entry import LogEntry, PreparedEntry, RecordedOutcome, encode
+from ..sync.log.long_values import cut_long_values
+from ..sync.log.project_log import ProjectLog, read_commits
+from ..sync.mutations.dry_run import DryRun, ExecutionResult, under_older_contract
+from ..sync.mutations.open_transaction import WriteConflict
+from ..sync.mutations.recent_changes import RecentChanges
+from ..sync.mutations.server_functions import ServerFunction
 from .isolated_dry_run import Touched
 
 #: Copies of its changes that exist while a commit is encoded, logged and applied.

@@ -7,8 +7,8 @@ from contextlib import AbstractContextManager
 from typing import Any, Protocol
 
 from ..cluster.single_node import PendingReplication
-from ..sync.log_entry import LogEntry, LogRecord
-from ..sync.project_log import LogPosition, ProjectLog
+from ..sync.log.log_entry import LogEntry, LogRecord
+from ..sync.log.project_log import LogPosition, ProjectLog
 
 
 class Replicator(Protocol):

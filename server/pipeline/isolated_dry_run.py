@@ -8,15 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from ..errors import BatchTooLarge, Rejected
-from ..model import Key, Mutation, PreparedChanges, Statement
+from ..common.errors import BatchTooLarge, Rejected
+from ..common.model import Key, Mutation, PreparedChanges, Statement
 from ..schema.contract import Contract
 from ..sql import sql_responses
 from ..sql.statement_runner import MAX_BYTES, StatementRunner, approximate_size
 from ..sql.transaction_lease import LeaseExpired
 from ..storage.project_databases import read_contract
-from ..sync.dry_run import DryRun, ExecutionResult
-from ..sync.open_transaction import OpenTransaction
+from ..sync.mutations.dry_run import DryRun, ExecutionResult
+from ..sync.mutations.open_transaction import OpenTransaction
 
 #: A `since` precondition that the log violates: table, key and version.
 Touched = tuple[str, Key, int]

@@ -15,12 +15,12 @@ from typing import Any, NamedTuple
 
 import apsw
 
-from ..errors import Damaged
+from ..common.errors import Damaged
 from ..storage.project_databases import ProjectDatabases
-from ..sync import digests
-from ..sync.apply_changes import SYSTEM_ERRORS, describe_file_error, has_wrong_content
-from ..sync.log_entry import LogEntry, LogRecord, decode, join, part_number
-from ..sync.project_log import ENTRIES_AFTER, LogPosition, ProjectLog
+from ..sync.log import digests
+from ..sync.log.apply_changes import SYSTEM_ERRORS, describe_file_error, has_wrong_content
+from ..sync.log.log_entry import LogEntry, LogRecord, decode, join, part_number
+from ..sync.log.project_log import ENTRIES_AFTER, LogPosition, ProjectLog
 from ..sync.sqlite_transaction import transaction
 
 logger = logging.getLogger(__name__)

@@ -11,10 +11,10 @@ from collections.abc import Callable
 import apsw
 
 from ..storage.project_databases import ProjectDatabases
-from ..sync.apply_changes import Mismatch
-from ..sync.log_entry import PreparedEntry
-from ..sync.log_recovery import catch_up_with_log, rebuild, replay
-from ..sync.project_log import ProjectLog
+from ..sync.log.apply_changes import Mismatch
+from ..sync.log.log_entry import PreparedEntry
+from ..sync.log.log_recovery import catch_up_with_log, rebuild, replay
+from ..sync.log.project_log import ProjectLog
 from .interfaces import Inbox
 
 logger = logging.getLogger(__name__)

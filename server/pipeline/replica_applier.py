@@ -12,14 +12,14 @@ from typing import Any, NamedTuple
 
 import apsw
 
-from ..errors import Damaged
-from ..model import Commit, EncodedCommit
+from ..common.errors import Damaged
+from ..common.model import Commit, EncodedCommit
 from ..schema.contract import Contract
 from ..sync import wire_format
-from ..sync.apply_changes import DatabaseWriter, Mismatch, errors_as_mismatch
-from ..sync.log_entry import LogEntry, LogRecord, PreparedEntry, decode
-from ..sync.log_recovery import decode_base
-from ..sync.project_log import LogPosition, ProjectLog, with_digest
+from ..sync.log.apply_changes import DatabaseWriter, Mismatch, errors_as_mismatch
+from ..sync.log.log_entry import LogEntry, LogRecord, PreparedEntry, decode
+from ..sync.log.log_recovery import decode_base
+from ..sync.log.project_log import LogPosition, ProjectLog, with_digest
 from .batch_executor import BatchExecutor
 from .interfaces import DeliveredRecord, Inbox
 from .project_files import ProjectFiles

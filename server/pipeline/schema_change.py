@@ -7,18 +7,19 @@ from collections.abc import Collection, Mapping, Sequence
 import apsw
 from msgspec import Struct
 
-from ..errors import MAX_ERRORS, Rejected
-from ..model import NameChanges, ValidationError
+from ..common.errors import MAX_ERRORS, Rejected
+from ..common.model import NameChanges, ValidationError
+from ..common.sql_syntax import quoted
 from ..schema.contract import Contract
 from ..schema.contract_table import Table
-from ..schema.table_ddl import create_index
-from ..schema.validation_limits import UPGRADE_VALIDATION_SECONDS, limit_validation
+from ..schema.tables.table_ddl import create_index
+from ..schema.validation.validation_limits import UPGRADE_VALIDATION_SECONDS, limit_validation
 from ..sql.sql_guard import PROJECT_MEMORY_BYTES, SqlGuard
-from ..sql_syntax import quoted
 from ..storage.project_databases import ProjectDatabases
-from ..sync import row_sql, wire_format
-from ..sync.row_checks import TreeCheck, check_lengths, dangling_condition
-from ..sync.schema_steps import run_steps
+from ..sync import wire_format
+from ..sync.log.schema_steps import run_steps
+from ..sync.mutations import row_sql
+from ..sync.mutations.row_checks import TreeCheck, check_lengths, dangling_condition
 
 #: Time limit for trying the steps.
 UPGRADE_SECONDS = 300.0

@@ -12,20 +12,20 @@ from typing import Any, NamedTuple, Protocol, TypeVar
 import apsw
 from msgspec import Struct
 
-from ..budget import Reservation
 from ..cluster.single_node import PendingReplication, ReplicationResult
-from ..errors import DiskFull, MutationOutcomeUnknown, NotLeading, NotProcessed, Rejected, Unavailable, is_damage
-from ..model import Base, Commit, EncodedCommit, MergeSource, Mutation, NamedVersion, Outcome
+from ..common.errors import DiskFull, MutationOutcomeUnknown, NotLeading, NotProcessed, Rejected, Unavailable, is_damage
+from ..common.model import Base, Commit, EncodedCommit, MergeSource, Mutation, NamedVersion, Outcome
+from ..processes.budget import Reservation
 from ..schema.contract import Contract
 from ..storage.project_databases import ProjectDatabases
 from ..sync import wire_format
-from ..sync.apply_changes import describe_file_error
-from ..sync.dry_run import ExecutionResult
-from ..sync.log_entry import LogEntry, LogRecord, PreparedEntry, encode
-from ..sync.mutation_ids import MutationIds
-from ..sync.open_transaction import OpenTransaction, WriteConflict
-from ..sync.project_log import LogPosition, ProjectLog, with_digest
-from ..sync.server_functions import ServerFunction
+from ..sync.log.apply_changes import describe_file_error
+from ..sync.log.log_entry import LogEntry, LogRecord, PreparedEntry, encode
+from ..sync.log.project_log import LogPosition, ProjectLog, with_digest
+from ..sync.mutations.dry_run import ExecutionResult
+from ..sync.mutations.mutation_ids import MutationIds
+from ..sync.mutations.open_transaction import OpenTransaction, WriteConflict
+from ..sync.mutations.server_functions import ServerFunction
 from .batch_executor import BatchExecutor, Isolate, Translations, now, runs_foreign_sql
 from .interfaces import Inbox, Replicator
 from .isolated_dry_run import Touched

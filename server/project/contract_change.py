@@ -9,21 +9,22 @@ from typing import TYPE_CHECKING, Any
 import apsw
 from msgspec import Struct, structs
 
-from ..errors import MAX_ERRORS, Rejected
-from ..model import NameChanges, ValidationError
+from ..common.cancellation import uncancelled
+from ..common.errors import MAX_ERRORS, Rejected
+from ..common.model import NameChanges, ValidationError
 from ..pipeline.schema_change import schema_change
 from ..pipeline.write_pipeline import WritePipeline
 from ..schema.contract import Contract
 from ..schema.contract_column import describe_value
 from ..schema.contract_errors import Schema
-from ..schema.contract_upgrade import plan, summary
-from ..schema.edit_translation import with_row_changes
-from ..schema.renames import match_names
-from ..schema.upgrade_losses import Loss
-from ..sync.apply_changes import contract_number
+from ..schema.evolution.contract_upgrade import plan, summary
+from ..schema.evolution.edit_translation import with_row_changes
+from ..schema.evolution.renames import match_names
+from ..schema.evolution.upgrade_losses import Loss
+from ..sync.log.apply_changes import contract_number
 from ..sync.wire_format import encode_key
-from .sql_definitions import check_triggers, derive_contract, is_rebuild
-from .worker_pool import Workers, uncancelled
+from .sql.sql_definitions import check_triggers, derive_contract, is_rebuild
+from .workers import Workers
 
 if TYPE_CHECKING:
     from .project import Project

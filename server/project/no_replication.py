@@ -7,10 +7,10 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NoReturn
 
-from ..errors import Damaged, NotProcessed
-from ..model import Mutation, Outcome
-from ..sync.apply_changes import describe_file_error
-from ..sync.project_log import EntryLost
+from ..common.errors import Damaged, NotProcessed
+from ..common.model import Mutation, Outcome
+from ..sync.log.apply_changes import describe_file_error
+from ..sync.log.project_log import EntryLost
 from .project import Project
 
 

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from ..model import Change, ContractChange
+from ..common.model import Change, ContractChange
 from ..pipeline.interfaces import Inbox, Replicator
 from ..pipeline.schema_change import schema_change
 from ..pipeline.write_pipeline import WritePipeline
 from ..schema.contract import Contract
-from ..schema.edit_translation import Translation
-from ..schema.renames import follow_changes
-from ..schema.table_ddl import create_steps, singletons
+from ..schema.evolution.edit_translation import Translation
+from ..schema.evolution.renames import follow_changes
+from ..schema.tables.table_ddl import create_steps, singletons
 from ..storage.project_databases import ProjectDatabases
-from ..sync.server_functions import ServerFunction
+from ..sync.mutations.server_functions import ServerFunction
 
 
 def open_pipeline(

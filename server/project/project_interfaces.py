@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Callable
 from typing import TYPE_CHECKING, NoReturn, Protocol
 
-from ..errors import NotProcessed
-from ..model import Mutation, Outcome
+from ..common.errors import NotProcessed
+from ..common.model import Mutation, Outcome
 
 if TYPE_CHECKING:
     from .project import Project

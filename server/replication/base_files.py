@@ -18,7 +18,7 @@ from msgspec import Struct
 
 from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
 from ..cluster.node_messages import NodeMessage
-from ..errors import NotFound, Unavailable
+from ..common.errors import NotFound, Unavailable
 from ..platforms import system
 from ..storage.files import Files
 from ..storage.snapshots.manifest import Manifest, SnapshotHash, decode

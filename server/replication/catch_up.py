@@ -22,11 +22,11 @@ from ..cluster.apply_queue import ApplyQueue
 from ..cluster.cluster_replicator import ClusterReplicator
 from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
 from ..cluster.record_payload import DIGEST_BYTES, ProposedEntry
-from ..errors import NotFound, NotProcessed, Quarantined, ShareliteError, Unavailable
+from ..common.errors import NotFound, NotProcessed, Quarantined, ShareliteError, Unavailable
 from ..project.project import Project
 from ..storage.files import Files
-from ..sync.digests import START, chain
-from ..sync.project_log import LogPosition, read_records
+from ..sync.log.digests import START, chain
+from ..sync.log.project_log import LogPosition, read_records
 from .file_copies import FetchCopy, FetchLog, FileCopies, LogPage, StoredRecord
 from .local_replicas import LocalReplicas
 from .replica_folders import ReplicaFault

@@ -24,7 +24,7 @@ from ..cluster.forwarding import ForwardedError, Forwarding, WrongNode
 from ..cluster.node_links import NOT_AUTHENTICATED, NodeLinks, RemoteError, Unreachable
 from ..cluster.node_messages import AnswerT, NodeMessage
 from ..cluster.raft_port import RaftNotLeader, RaftPort, RaftRole
-from ..errors import (
+from ..common.errors import (
     MutationOutcomeUnknown,
     NotFound,
     NotLeading,
@@ -33,10 +33,10 @@ from ..errors import (
     ShareliteError,
     Unavailable,
 )
-from ..metrics import Metrics
-from ..model import Mutation, Outcome
+from ..common.metrics import Metrics
+from ..common.model import Mutation, Outcome
 from ..project.project import Project
-from ..sync.apply_changes import describe_file_error
+from ..sync.log.apply_changes import describe_file_error
 from .base_files import BaseFiles
 from .catch_up import CatchUp
 from .divergence import RETRY_SECONDS, Divergence

@@ -19,7 +19,7 @@ from ..cluster.cluster_replicator import ClusterReplicator
 from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
 from ..cluster.node_messages import NodeMessage
 from ..cluster.replica_vote import Digests, ReplicaVote, vote
-from ..errors import NotFound, Quarantined, ShareliteError
+from ..common.errors import NotFound, Quarantined, ShareliteError
 from .catch_up import CatchUp, NodeBehind
 from .local_replicas import LocalReplicas
 from .replica_folders import ReplicaFault

@@ -21,15 +21,15 @@ from msgspec import Struct
 
 from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
 from ..cluster.node_messages import NodeMessage
-from ..errors import Damaged, NotFound, ShareliteError
+from ..common.errors import Damaged, NotFound, ShareliteError
 from ..project.project import Project
 from ..storage.files import Files
 from ..storage.snapshots.manifest import CHUNK, Manifest, decode, encode
-from ..sync import digests
-from ..sync.apply_changes import POSITION
-from ..sync.log_entry import EntryKind, LogRecord
-from ..sync.log_recovery import decode_base
-from ..sync.project_log import ProjectLog
+from ..sync.log import digests
+from ..sync.log.apply_changes import POSITION
+from ..sync.log.log_entry import EntryKind, LogRecord
+from ..sync.log.log_recovery import decode_base
+from ..sync.log.project_log import ProjectLog
 from ..sync.stored_tables import read_tables
 from .peer_snapshots import CHUNKS_PER_ANSWER, FetchChunks
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from ..auth import Identity
+from ..access.auth import Identity
 from ..cluster.forwarding import ANSWER_SECONDS, ForwardedError
 from ..cluster.node_links import RemoteError
 from ..cluster.node_messages import NodeMessage

@@ -9,7 +9,7 @@ from pathlib import Path
 from ..cluster.raft import members
 from ..cluster.raft.journal import Journal, JournalIdentity, JournalSizes
 from ..cluster.raft.journal_disk import SystemDisk
-from ..errors import ShareliteError
+from ..common.errors import ShareliteError
 from ..storage.files import Files
 from ..storage.node_identity import JOURNAL, LEFT_JOURNAL, NodeIdentity, finish_leaving, identity, in_cluster
 from .replica_folders import WITHDRAWN_MARKER

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from ..catalog.catalog import Catalog
 from ..catalog.project_folders import CATALOG_ID
-from ..errors import NotFound, ShareliteError, Unavailable
+from ..common.errors import NotFound, ShareliteError, Unavailable
 from ..project.project import Project
-from ..project.worker_pool import Workers
+from ..project.workers import Workers
 from .replica_folders import ReplicaFault, ReplicaFolders
 
 

@@ -15,7 +15,7 @@ from ..cluster.forwarding import WrongNode
 from ..cluster.node_links import NodeLinks, NotReady, RemoteError, Unreachable
 from ..cluster.node_messages import NodeMessage
 from ..cluster.raft_port import Member, RaftNotLeader
-from ..errors import NotProcessed, ShareliteError
+from ..common.errors import NotProcessed, ShareliteError
 from ..storage.files import Files
 from .joining import FetchIncarnations
 from .replicated_catalog import ReplicatedCatalog

@@ -9,7 +9,7 @@ from msgspec import Struct
 from ..catalog.catalog import Catalog
 from ..cluster.node_links import NodeLinks
 from ..cluster.node_messages import AnswerT, NodeMessage
-from ..metrics import Metrics
+from ..common.metrics import Metrics
 from ..project.project_interfaces import Replication
 from .peer_snapshots import PeerSnapshots
 

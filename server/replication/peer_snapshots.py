@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable
 
 from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
 from ..cluster.node_messages import NodeMessage
-from ..errors import Damaged, NotFound, Unavailable
+from ..common.errors import Damaged, NotFound, Unavailable
 from ..storage.snapshots.manifest import CHUNK, Manifest, Snapshot, decode, encode
 from ..storage.snapshots.snapshot_store import SnapshotStores
 

@@ -12,7 +12,7 @@ from msgspec import Struct
 from ..catalog.catalog_records import CONTRACT
 from ..catalog.project_folders import CATALOG_ID, FilesNotHere, NodeResources, ProjectFolders, check_version
 from ..cluster.cluster_replicator import ClusterReplicator
-from ..errors import Rejected
+from ..common.errors import Rejected
 from ..pipeline.write_pipeline import WritePipeline
 from ..platforms import system
 from ..project.open_pipeline import commit_first_version, open_pipeline
@@ -23,7 +23,7 @@ from ..storage.disk_errors import disk_errors_explained
 from ..storage.project_databases import ProjectDatabases
 from ..storage.project_summaries import ProjectSummary
 from ..storage.snapshots.snapshot_store import FOLDER
-from ..sync.project_log import read_entries
+from ..sync.log.project_log import read_entries
 
 #: Marks that the catalog must be fetched again from the cluster.
 REFETCH_MARKER = "catalog-differs"

@@ -19,8 +19,8 @@ from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ContractRecord, NodeRecord, ProjectRecord, record_fields
 from ..catalog.project_folders import CATALOG_ID, FilesNotHere
 from ..cluster.cluster_replicator import ClusterReplicator
-from ..errors import Damaged, MutationOutcomeUnknown, NotLeading, NotWritable, Quarantined, ShareliteError
-from ..model import Change
+from ..common.errors import Damaged, MutationOutcomeUnknown, NotLeading, NotWritable, Quarantined, ShareliteError
+from ..common.model import Change
 from ..project.project import Project
 from ..sync.wire_format import decode_commit
 from .local_replicas import LocalReplicas

@@ -7,8 +7,8 @@ from ..catalog.project_folders import NodeResources
 from ..catalog.standalone_folders import StandaloneFolders
 from ..cluster.node_links import NodeLinks
 from ..cluster.node_messages import AnswerT, NodeMessage
-from ..errors import NotLeading, ShareliteError
-from ..metrics import Metrics
+from ..common.errors import NotLeading, ShareliteError
+from ..common.metrics import Metrics
 from ..project.no_replication import NoReplication
 from .node import ClusterStatus
 from .peer_snapshots import PeerSnapshots

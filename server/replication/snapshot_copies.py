@@ -13,7 +13,7 @@ import logging
 import apsw
 
 from ..catalog.catalog import Catalog
-from ..errors import ShareliteError, Unavailable
+from ..common.errors import ShareliteError, Unavailable
 from ..storage.snapshots.manifest import Manifest
 from .peer_snapshots import PeerSnapshots
 

@@ -16,14 +16,14 @@ from .contract_column import Column
 from .contract_document import ANNOTATIONS, Document
 from .contract_errors import ContractErrors, Schema, join
 from .contract_table import Table
+from .evolution.renames import check_former_names
 from .keywords import check_keywords, walk_schemas
-from .reference_graph import ReferenceGraph
-from .renames import check_former_names
-from .row_conditions import check_conditions
-from .stored_triggers import check_definitions
-from .table_layout import TableLayout, updates_table
-from .table_options import TableBuilder
-from .validation_limits import CONTRACT_WORK, VALIDATION_SECONDS, limit_validation
+from .tables.stored_triggers import check_definitions
+from .tables.table_layout import TableLayout, updates_table
+from .tables.table_options import TableBuilder
+from .validation.reference_graph import ReferenceGraph
+from .validation.row_conditions import check_conditions
+from .validation.validation_limits import CONTRACT_WORK, VALIDATION_SECONDS, limit_validation
 
 _TOP_LEVEL_KEYWORDS = frozenset(
     "$schema $id $comment $defs title description type properties required additionalProperties examples".split()

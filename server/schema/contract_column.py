@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from ..model import Value
+from ..common.model import Value
 from .canonical_json import InvalidValue, canonical, is_well_formed, parse
 from .contract_errors import Schema, join
 

@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from difflib import get_close_matches
 from typing import Any
 
-from ..errors import ContractInvalid
-from ..model import ValidationError
+from ..common.errors import ContractInvalid
+from ..common.model import ValidationError
 
 Schema = dict[str, Any]
 #: How many errors can suggest a similar word. Each suggestion takes about 0.1 ms.

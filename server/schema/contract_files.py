@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote, unquote, urljoin
 
-from ..errors import ContractInvalid
-from ..model import ValidationError
+from ..common.errors import ContractInvalid
+from ..common.model import ValidationError
 from .canonical_json import NotJson, parse
 from .contract import Contract
 from .contract_document import MAX_BYTES

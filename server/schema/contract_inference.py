@@ -13,8 +13,8 @@ from typing import Any, Literal
 
 from msgspec import Struct
 
-from ..errors import ContractInvalid, FileRejected, Rejected
-from ..imported_schema import (
+from ..common.errors import ContractInvalid, FileRejected, Rejected
+from ..common.imported_schema import (
     ColumnPlan,
     SkippedItem,
     Survey,
@@ -28,8 +28,8 @@ from .contract import Contract
 from .contract_document import MAX_BYTES
 from .contract_errors import Schema
 from .contract_table import ROWID
-from .initial_values import initial_value
-from .table_options import ACTIONS, DECLARED, MAX_COLUMNS, MAX_NAME
+from .tables.initial_values import initial_value
+from .tables.table_options import ACTIONS, DECLARED, MAX_COLUMNS, MAX_NAME
 
 Kind = Literal["string", "integer", "number", "bytes", "key", "scalar", "any"]
 

@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
 
-from ..imported_schema import affinity
-from ..model import ColumnType, ListLimit, Reference, Row, Value
+from ..common.imported_schema import affinity
+from ..common.model import ColumnType, ListLimit, Reference, Row, Value
 from .contract_column import Column
 from .contract_errors import Schema
-from .row_validation import RowRules
-from .table_layout import ObjectLayout
+from .tables.table_layout import ObjectLayout
+from .validation.row_validation import RowRules
 
 #: SQLite's built-in row key, for tables without a primary key. No property can have this name: none starts with `_`.
 ROWID = "_rowid_"

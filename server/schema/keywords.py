@@ -11,8 +11,8 @@ import jsonschema_rs
 
 from .contract_document import Document
 from .contract_errors import ContractErrors, Schema, join
-from .pattern_matching import MAX_COMPILED_SIZE, name_pattern, read_pattern
-from .patterns import PatternRejected
+from .validation.pattern_matching import MAX_COMPILED_SIZE, name_pattern, read_pattern
+from .validation.patterns import PatternRejected
 from .vocabulary import KEYWORDS, TOP_KEYWORDS, UNSUPPORTED_KEYWORDS
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"

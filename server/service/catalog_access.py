@@ -6,10 +6,10 @@ import logging
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from ..auth import Identity
+from ..access.auth import Identity
 from ..catalog.catalog_records import ContractRecord, ProjectRecord
 from ..catalog.contract_registry import ProjectUpgrade
-from ..errors import AlreadyExists, BadRequest, NotFound, Unauthenticated
+from ..common.errors import AlreadyExists, BadRequest, NotFound, Unauthenticated
 from ..schema.contract_inference import empty_contract
 from ..transfer.import_service import Import
 from .permissions import ProjectAction, ServerAction, is_allowed, require_action, require_name

@@ -9,10 +9,10 @@ from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import AsyncExitStack
 from typing import Any, Literal, NamedTuple
 
-from ..auth import ANONYMOUS_IDENTITY
-from ..budget import Reservation
+from ..access.auth import ANONYMOUS_IDENTITY
 from ..catalog.catalog_records import ProjectRecord
-from ..errors import Damaged, Forbidden, NotFound, ShareliteError, Unavailable
+from ..common.errors import Damaged, Forbidden, NotFound, ShareliteError, Unavailable
+from ..processes.budget import Reservation
 from ..storage.snapshots.manifest import Snapshot
 from ..storage.snapshots.page_diff import differing
 from ..storage.snapshots.snapshot_store import Snapshots

@@ -7,11 +7,11 @@ import logging
 from collections.abc import AsyncGenerator
 from contextlib import AsyncExitStack
 
-from ..budget import Reservation
-from ..errors import CursorGone, Restoring, Unavailable
-from ..model import EncodedCommit
+from ..common.errors import CursorGone, Restoring, Unavailable
+from ..common.model import EncodedCommit
+from ..processes.budget import Reservation
 from ..project.project import Project
-from ..sync.edit_rights import unknown_edit_rights
+from ..sync.mutations.edit_rights import unknown_edit_rights
 from .permissions import ProjectAction, ProjectRights
 from .project_access import ProjectAccess
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from ..budget import Reservation
 from ..cluster import mutation_codec
 from ..cluster.forwarding import WrongNode, offload_if_large
-from ..errors import ShareliteError
-from ..model import Rejection
-from ..project.interactive_transactions import InteractiveTransaction
-from ..project.project_sql import StatementRejected
+from ..common.errors import ShareliteError
+from ..common.model import Rejection
+from ..processes.budget import Reservation
+from ..project.sql.interactive_transactions import InteractiveTransaction
+from ..project.sql.project_sql import StatementRejected
 from ..sql.sql_requests import SqlRequest
 from .leader_sql import (
     BeginStep,

@@ -12,16 +12,16 @@ import apsw
 import msgspec
 from msgspec import Struct, field
 
-from ..errors import BadRequest, Rejected
-from ..model import MergeSource, MutationId, NamedVersion, ValidationError
-from ..names import valid_name
-from ..project import project_merge
+from ..common.errors import BadRequest, Rejected
+from ..common.model import MergeSource, MutationId, NamedVersion, ValidationError
+from ..common.names import valid_name
+from ..project.history import project_merge
+from ..project.history.project_history import RollbackResult
+from ..project.history.project_merge import MergeOutcome
 from ..project.project import Project
-from ..project.project_history import RollbackResult
-from ..project.project_merge import MergeOutcome
-from ..sync.row_history import CommitSummary, Page, commit_page, commit_summaries, row_commits
-from ..sync.row_merge import MergeConflict, Prefer
-from ..sync.version_diff import inverse
+from ..sync.history.row_history import CommitSummary, Page, commit_page, commit_summaries, row_commits
+from ..sync.history.row_merge import MergeConflict, Prefer
+from ..sync.history.version_diff import inverse
 from ..sync.wire_format import decode_key, encode_change, encode_key, encode_value
 from .permissions import ProjectAction
 from .project_access import ProjectAccess

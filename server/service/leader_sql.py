@@ -11,14 +11,14 @@ from contextlib import suppress
 
 from msgspec import Struct
 
-from ..auth import Identity
+from ..access.auth import Identity
 from ..cluster import mutation_codec
 from ..cluster.forwarding import ForwardedError, offload_if_large
 from ..cluster.node_links import RemoteError
 from ..cluster.node_messages import NodeMessage
-from ..errors import MutationOutcomeUnknown, NotProcessed, ShareliteError, Unavailable
-from ..model import MutationId, Outcome, Rejection
-from ..project.project_sql import StatementRejected
+from ..common.errors import MutationOutcomeUnknown, NotProcessed, ShareliteError, Unavailable
+from ..common.model import MutationId, Outcome, Rejection
+from ..project.sql.project_sql import StatementRejected
 from ..replication.node import Node
 from ..sql.sql_requests import Mode, SqlRequest
 from ..sql.transaction_lease import LeaseExpired

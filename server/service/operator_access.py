@@ -5,9 +5,9 @@ from __future__ import annotations
 from msgspec import Struct
 from msgspec.structs import asdict
 
-from ..auth import Identity
+from ..access.auth import Identity
 from ..backup.restore_point import RestorePoint
-from ..errors import ShareliteError, Unavailable
+from ..common.errors import ShareliteError, Unavailable
 from ..replication.node import ClusterStatus, Node
 from .permissions import ServerAction, is_allowed, require_action
 from .services import Backup, Services

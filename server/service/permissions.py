@@ -7,9 +7,9 @@ from typing import Literal, NamedTuple
 
 from starlette.requests import HTTPConnection
 
-from ..auth import ANONYMOUS, ANONYMOUS_IDENTITY, RANK, Authenticate, Identity, Role
+from ..access.auth import ANONYMOUS, ANONYMOUS_IDENTITY, RANK, Authenticate, Identity, Role
 from ..catalog.catalog_records import ProjectRecord
-from ..errors import Forbidden, NotFound, Unauthenticated
+from ..common.errors import Forbidden, NotFound, Unauthenticated
 from ..sql.sql_requests import SqlRequest
 
 

@@ -10,17 +10,17 @@ import secrets
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, nullcontext
 from typing import Literal, NamedTuple
 
-from ..auth import Identity
+from ..access.auth import Identity
 from ..catalog.catalog_records import ProjectRecord
-from ..errors import Forbidden, NotFound, ShareliteError
-from ..model import ContractChange, Mutation, Outcome
+from ..common.errors import Forbidden, NotFound, ShareliteError
+from ..common.model import ContractChange, Mutation, Outcome
 from ..project.project import Project
-from ..project.project_search import Hits, SearchQuery, find
-from ..project.project_sql import wait_for_version
+from ..project.search.project_search import Hits, SearchQuery, find
+from ..project.sql.project_sql import wait_for_version
 from ..schema.contract import Contract
 from ..storage.project_summaries import ProjectSummary
-from ..sync.edit_rights import authorize_mutation
-from ..transfer.csv_import import CsvImported, CsvOptions
+from ..sync.mutations.edit_rights import authorize_mutation
+from ..transfer.csv.csv_import import CsvImported, CsvOptions
 from ..transfer.new_keys import autoincrement_numbers
 from .permissions import ProjectAction, ProjectRights, hidden_project, require_name
 from .services import Services

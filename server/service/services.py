@@ -12,9 +12,9 @@ from ..backup.restore_service import RestoreService
 from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ProjectRecord
 from ..catalog.text_compaction import TextCompaction
-from ..metrics import Metrics
-from ..project.interactive_transactions import InteractiveTransactions
+from ..common.metrics import Metrics
 from ..project.project import Project
+from ..project.sql.interactive_transactions import InteractiveTransactions
 from ..replication.node import Node
 from ..storage.snapshots.signed_urls import Signer
 from ..transfer.export_service import ExportService

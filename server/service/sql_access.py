@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator
 from contextlib import AsyncExitStack, aclosing
 
-from ..auth import Identity
-from ..errors import BadRequest, ShareliteError, Unauthenticated
-from ..model import Mutation, MutationId, Outcome, Result, Sql, Statement
-from ..project import project_sql
-from ..project.interactive_transactions import InteractiveTransaction, resolve_lost_commit
-from ..project.project_sql import ResponseEnd, StatementRejected
+from ..access.auth import Identity
+from ..common.errors import BadRequest, ShareliteError, Unauthenticated
+from ..common.model import Mutation, MutationId, Outcome, Result, Sql, Statement
+from ..project.sql import project_sql
+from ..project.sql.interactive_transactions import InteractiveTransaction, resolve_lost_commit
+from ..project.sql.project_sql import ResponseEnd, StatementRejected
 from ..sql import statement_kind
 from ..sql.sql_requests import Mode, SqlRequest
 from ..sql.statement_runner import Description

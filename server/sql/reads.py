@@ -1,6 +1,6 @@
 """Runs read-only SQL on one reader and returns the result as JSON, JSON lines or Python values (SPEC Q).
 
-These functions run in the process of `project/query_process.py` and within its time limit, so their arguments and
+These functions run in the process of `project/sql/query_process.py` and within its time limit, so their arguments and
 results must be serializable.
 """
 
@@ -12,8 +12,8 @@ from typing import Any
 
 import apsw
 
-from ..errors import Rejected, ShareliteError
-from ..model import Result, Statement
+from ..common.errors import Rejected, ShareliteError
+from ..common.model import Result, Statement
 from . import sql_responses
 from .statement_runner import BULK_SECONDS, Description, StatementRunner
 

@@ -12,9 +12,9 @@ from collections import deque
 from collections.abc import Callable
 from typing import IO
 
-from ..budget import Reservation
-from ..errors import Rejected, ShareliteError, Unavailable
+from ..common.errors import Rejected, ShareliteError, Unavailable
 from ..platforms import system
+from ..processes.budget import Reservation
 
 MEMORY_BYTES = 8 << 20
 MAX_BYTES = 4 << 30

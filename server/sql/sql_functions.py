@@ -2,7 +2,7 @@
 
 A single call of `trim`, LIKE or `replace` with two long texts can take minutes, and `interrupt` only works between
 calls. These versions check the lengths first. They protect the SQL of server functions, whose arguments come from
-clients. SQL from clients does not need them: it runs in a process that can be killed (`project/query_process.py`).
+clients. SQL from clients does not need them: it runs in a process that can be killed (`project/sql/query_process.py`).
 """
 
 from __future__ import annotations
@@ -12,8 +12,8 @@ from collections.abc import Callable
 
 import apsw
 
-from ..errors import Rejected
-from ..model import Value
+from ..common.errors import Rejected
+from ..common.model import Value
 
 #: Maximum bytes of a returned value. `storage/files.py` sets the same limit.
 MAX_VALUE_BYTES = 64 << 20

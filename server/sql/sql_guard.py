@@ -13,7 +13,7 @@ from types import TracebackType
 
 import apsw
 
-from ..errors import Rejected
+from ..common.errors import Rejected
 
 #: Time limit of a mutation, which blocks other writers. Reads have more time (`reads.py`).
 WRITE_SECONDS = 5.0

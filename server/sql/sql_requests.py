@@ -10,10 +10,10 @@ import msgspec
 from msgspec import UNSET, Raw, Struct, UnsetType
 from msgspec.structs import force_setattr
 
-from ..errors import BadRequest
-from ..json_values import SAFE_INTEGER, decode_sql_value
-from ..model import MutationId, Params, Statement
-from ..names import mutation_id as mutation_id
+from ..common.errors import BadRequest
+from ..common.json_values import SAFE_INTEGER, decode_sql_value
+from ..common.model import MutationId, Params, Statement
+from ..common.names import mutation_id as mutation_id
 from .statement_kind import Kind, kind
 
 Level = Literal["any", "session", "linearizable"]

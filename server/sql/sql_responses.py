@@ -10,9 +10,9 @@ from typing import Any
 
 import msgspec
 
-from ..errors import ShareliteError
-from ..json_values import SAFE_INTEGER, encode_sql_value, encode_value
-from ..model import Result, Value
+from ..common.errors import ShareliteError
+from ..common.json_values import SAFE_INTEGER, encode_sql_value, encode_value
+from ..common.model import Result, Value
 
 _encode = msgspec.json.Encoder().encode
 _encode_lines = msgspec.json.Encoder().encode_lines

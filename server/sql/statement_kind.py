@@ -9,8 +9,8 @@ import re
 from functools import lru_cache
 from typing import Literal
 
-from ..errors import Rejected
-from ..sql_syntax import first_word, is_blank, unquoted
+from ..common.errors import Rejected
+from ..common.sql_syntax import first_word, is_blank, unquoted
 
 Kind = Literal["read", "write", "schema", "transaction", "empty"]
 

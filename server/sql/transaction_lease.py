@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from ..errors import ShareliteError
+from ..common.errors import ShareliteError
 
 
 class LeaseExpired(ShareliteError):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from ..errors import ShareliteError
+from ..common.errors import ShareliteError
 from ..platforms import system
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import apsw
 
-from ..errors import DiskError, DiskFull, NotWritable
+from ..common.errors import DiskError, DiskFull, NotWritable
 from .files import Files
 
 DISK_FULL_CODES = (errno.ENOSPC, errno.EDQUOT)

@@ -17,7 +17,7 @@ from urllib.parse import quote
 
 import apsw
 
-from ..errors import Damaged, is_damage
+from ..common.errors import Damaged, is_damage
 from ..platforms import system
 from .checksums import PAGE_SIZE, RESERVED, VFS
 from .snapshots.manifest import SnapshotHash

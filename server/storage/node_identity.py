@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 from msgspec import Struct
 
-from ..errors import Damaged, ShareliteError
+from ..common.errors import Damaged, ShareliteError
 from .files import Files
 
 #: Increase it when older data directories can no longer be opened.

@@ -12,7 +12,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 from msgspec import Struct
 
-from ..errors import NotFound, ShareliteError
+from ..common.errors import NotFound, ShareliteError
 
 #: Parallel reads or writes.
 CONCURRENCY = 16

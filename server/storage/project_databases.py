@@ -13,8 +13,8 @@ from typing import Any
 
 import apsw
 
-from ..errors import Damaged
-from ..model import Base
+from ..common.errors import Damaged
+from ..common.model import Base
 from ..platforms import system
 from .files import ConnectionKind, Files
 from .snapshots.chunk_store import ChunkStore

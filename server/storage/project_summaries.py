@@ -14,7 +14,7 @@ from typing import Any
 import apsw
 from msgspec import Struct, structs
 
-from ..errors import Damaged
+from ..common.errors import Damaged
 from .disk_errors import disk_errors_explained
 from .files import Files
 

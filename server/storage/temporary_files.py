@@ -10,8 +10,8 @@ from typing import Any
 
 import apsw
 
-from ..budget import ByteBudget, Reservation
-from ..errors import Rejected
+from ..common.errors import Rejected
+from ..processes.budget import ByteBudget, Reservation
 
 #: Bytes of the temporary files of one connection, and of all connections of a process.
 MAX_BYTES = 512 << 20

@@ -16,12 +16,12 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec import Raw, Struct
 
-from ..errors import BadRequest, Rejected
-from ..json_values import SAFE_INTEGER as SAFE_INTEGER
-from ..json_values import commit_from_json
-from ..json_values import decode_value as decode_value
-from ..json_values import encode_value as encode_value
-from ..model import (
+from ..common.errors import BadRequest, Rejected
+from ..common.json_values import SAFE_INTEGER as SAFE_INTEGER
+from ..common.json_values import commit_from_json
+from ..common.json_values import decode_value as decode_value
+from ..common.json_values import encode_value as encode_value
+from ..common.model import (
     Change,
     Commit,
     Edit,
@@ -36,7 +36,7 @@ from ..model import (
     Row,
     ValidationError,
 )
-from ..names import mutation_id
+from ..common.names import mutation_id
 
 #: Maximum number of operations in one mutation. Split larger ones into several mutations.
 MAX_OPERATIONS = 200_000

@@ -11,9 +11,9 @@ from urllib.parse import quote
 
 import apsw
 
+from ..common.sql_syntax import quoted
 from ..schema.contract import Contract
-from ..schema.plain_tables import PlainTable, create_plain, plain_tables
-from ..sql_syntax import quoted
+from ..schema.tables.plain_tables import PlainTable, create_plain, plain_tables
 
 #: Triggers left out of an export, with the reason.
 SkippedTriggers = dict[str, str]

@@ -9,7 +9,7 @@ from typing import Any
 
 from msgspec import Struct
 
-from ..errors import ShareliteError
+from ..common.errors import ShareliteError
 
 MAX_ERRORS = 20
 NOT_UTF8 = (

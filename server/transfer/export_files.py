@@ -17,9 +17,10 @@ import apsw
 
 from ..schema.contract import Contract
 from ..schema.contract_table import Table
-from ..schema.plain_tables import exported_columns, plain_name, plain_tables
-from . import csv_format, json_tree, sql_text
+from ..schema.tables.plain_tables import exported_columns, plain_name, plain_tables
+from . import json_tree, sql_text
 from .clean_database import SkippedTriggers, open_with_views, write_database
+from .csv import csv_format
 
 PIECE = 1 << 20
 CONTRACT = 'SELECT contract FROM "_sharelite" WHERE id=2'

@@ -16,10 +16,10 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 import apsw
 
-from ..budget import SharedSlots
-from ..errors import ShareliteError, Unavailable
+from ..common.errors import ShareliteError, Unavailable
 from ..platforms import system
-from ..worker_process import WorkerCall, WorkerProcess
+from ..processes.budget import SharedSlots
+from ..processes.worker_process import WorkerCall, WorkerProcess
 from .transfer_worker import transfer_process
 
 if TYPE_CHECKING:

@@ -14,21 +14,21 @@ from typing import Any
 import apsw
 from msgspec import Struct
 
-from ..errors import FileRejected
-from ..imported_schema import SkippedItem, TablePlan
-from ..model import Base
+from ..common.errors import FileRejected
+from ..common.imported_schema import SkippedItem, TablePlan
+from ..common.model import Base
+from ..common.sql_syntax import quoted
 from ..platforms import system
 from ..schema.contract_inference import InferenceResult, infer
 from ..schema.contract_table import ROWID
-from ..schema.table_ddl import create_index, create_table, create_view
-from ..sql_syntax import quoted
+from ..schema.tables.table_ddl import create_index, create_table, create_view
 from ..storage.checksums import PAGE_SIZE, RESERVED, VFS
 from ..storage.files import LIMITS
 from ..storage.foreign.file_survey import survey
 from ..storage.foreign.foreign_database import Clock, check, foreign_database
 from ..storage.foreign.row_copy import continue_sequence, copy
-from ..sync import digests
-from ..sync.apply_changes import finish_base
+from ..sync.log import digests
+from ..sync.log.apply_changes import finish_base
 from ..sync.stored_tables import StoredTable, read_tables
 from .clean_database import HEADER
 

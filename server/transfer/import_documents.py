@@ -15,15 +15,16 @@ from typing import Any, Literal
 import msgspec
 from msgspec import Struct
 
-from ..errors import Rejected
-from ..model import Key, Row, ValidationError
+from ..common.errors import Rejected
+from ..common.model import Key, Row, ValidationError
 from ..schema.contract import Contract
 from ..schema.contract_table import Table
-from ..schema.plain_tables import plain_name
-from ..schema.row_trees import flatten
+from ..schema.tables.plain_tables import plain_name
+from ..schema.tables.row_trees import flatten
 from ..sync import wire_format
-from . import csv_format, csv_rows, geojson_rows
-from .csv_numbers import DecimalMark
+from . import geojson_rows
+from .csv import csv_format, csv_rows
+from .csv.csv_numbers import DecimalMark
 from .documents import DocumentError, InvalidDocument, Trees, read_json, reject_constant
 from .new_keys import KeyFactory, with_keys
 

@@ -23,9 +23,7 @@ from typing import TYPE_CHECKING, Any, Literal, TypeVar
 import msgspec
 from msgspec import Struct
 
-from ..budget import SharedSlots
-from ..config import Limits
-from ..errors import (
+from ..common.errors import (
     AlreadyExists,
     Conflict,
     Damaged,
@@ -36,15 +34,18 @@ from ..errors import (
     TooLarge,
     Unavailable,
 )
-from ..imported_schema import SkippedItem
-from ..names import valid_project_name
+from ..common.imported_schema import SkippedItem
+from ..common.names import valid_project_name
+from ..config import Limits
 from ..platforms import system
+from ..processes.budget import SharedSlots
 from ..schema.contract import Contract
-from . import csv_import, transfer_worker
+from . import transfer_worker
+from .csv import csv_import
 
 if TYPE_CHECKING:
     from ..catalog.catalog import Catalog
-    from ..project.worker_pool import Workers
+    from ..project.workers import Workers
     from ..storage.files import Files
 
 logger = logging.getLogger(__name__)

@@ -8,12 +8,12 @@ from typing import IO, Any
 import apsw
 import msgspec
 
-from ..model import Row
+from ..common.model import Row
+from ..common.sql_syntax import quoted
 from ..schema.contract import Contract
 from ..schema.contract_column import Column
 from ..schema.contract_table import Table
-from ..schema.row_trees import row_to_object, sort_key
-from ..sql_syntax import quoted
+from ..schema.tables.row_trees import row_to_object, sort_key
 
 _encode = msgspec.json.Encoder().encode
 BUFFER = 1 << 20

@@ -11,9 +11,9 @@ from typing import Any
 import apsw
 from msgspec import Struct
 
+from ..common.sql_syntax import quoted
 from ..schema.contract_column import Column
 from ..schema.contract_table import Table
-from ..sql_syntax import quoted
 from .documents import Trees
 
 #: Texts under other names, such as a country code, have a meaning that nothing can invent.

@@ -9,8 +9,8 @@ from typing import IO, Any
 
 import apsw
 
-from ..schema.plain_tables import PlainColumn, PlainTable
-from ..sql_syntax import quoted
+from ..common.sql_syntax import quoted
+from ..schema.tables.plain_tables import PlainColumn, PlainTable
 from .clean_database import HEADER, SkippedTriggers
 from .sql_lines import concat_sql
 

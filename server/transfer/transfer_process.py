@@ -17,16 +17,16 @@ import apsw
 import msgspec
 from msgspec import Struct
 
-from ..errors import FileRejected, Rejected
-from ..imported_schema import SkippedItem
+from ..common.errors import FileRejected, Rejected
+from ..common.imported_schema import SkippedItem
 from ..platforms import system
-from ..worker_process import Request, serve
+from ..processes.worker_process import Request, serve
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
 
-    from ..model import ValidationError
-    from .csv_import import CsvOptions
+    from ..common.model import ValidationError
+    from .csv.csv_import import CsvOptions
     from .import_database import ImportedDatabase
     from .import_documents import DocumentRow
 

@@ -11,8 +11,8 @@ from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ..errors import FileRejected, Unavailable
-from ..worker_process import NoProgress, ProcessEnded, WorkerProcess
+from ..common.errors import FileRejected, Unavailable
+from ..processes.worker_process import NoProgress, ProcessEnded, WorkerProcess
 
 if TYPE_CHECKING:
     from .import_database import ImportedDatabase

@@ -13,8 +13,8 @@ import httpx
 import pytest
 from playwright.sync_api import Locator, Page, expect
 
+from sharelite.access.auth import Identity
 from sharelite.app import create_app
-from sharelite.auth import Identity
 from tests.browser.conftest import TIMEOUT, Open
 from tests.browser.test_accessibility import serious_violations
 from tests.support.server_thread import TEXT, ServerThread

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from sharelite.cli.demo import CONTRACT, PROJECT
+from sharelite.cli.commands.demo import CONTRACT, PROJECT
 from tests.browser.conftest import Open
 from tests.support.cluster_processes import ClusterProcesses, cluster_processes
 from tests.support.cluster_workload import wait_until_converged

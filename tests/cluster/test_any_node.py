@@ -13,7 +13,7 @@ import pytest
 from msgspec import structs
 
 from sharelite.catalog.project_folders import ProjectFolders
-from sharelite.model import Change
+from sharelite.common.model import Change
 from sharelite.replication.replicated_catalog import ReplicatedCatalog
 from sharelite.storage.project_summaries import ProjectSummary
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster

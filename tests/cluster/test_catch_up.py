@@ -20,7 +20,7 @@ from sharelite.catalog.catalog import Catalog
 from sharelite.catalog.catalog_records import NodeRecord
 from sharelite.catalog.project_folders import CATALOG_ID, FilesNotHere
 from sharelite.cluster.record_payload import ProposedEntry
-from sharelite.errors import Damaged, DiskFull, NotLeading
+from sharelite.common.errors import Damaged, DiskFull, NotLeading
 from sharelite.project.no_replication import NoReplication
 from sharelite.project.project import Project
 from sharelite.replication import catch_up, file_copies
@@ -33,8 +33,8 @@ from sharelite.replication.replica_folders import ReplicaFolders
 from sharelite.replication.replicated_catalog import ReplicatedCatalog
 from sharelite.storage.files import Files
 from sharelite.storage.snapshots.manifest import CHUNK
-from sharelite.sync.apply_changes import Mismatch
-from sharelite.sync.project_log import read_records
+from sharelite.sync.log.apply_changes import Mismatch
+from sharelite.sync.log.project_log import read_records
 from tests.support.foreign_databases import SAMPLE, database_bytes
 from tests.support.import_export import import_file
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from sharelite.config import Limits
-from sharelite.sync.presence import PresenceFeed
-from sharelite.sync.session_messages import Sender
+from sharelite.sync.sessions.presence import PresenceFeed
+from sharelite.sync.sessions.session_messages import Sender
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.server_thread import LiveSocket
 

@@ -217,7 +217,7 @@ def test_a_disconnected_client_of_a_follower_releases_its_lock(cluster: InProces
 def test_a_client_that_leaves_a_follower_during_begin_holds_no_lock(
     cluster: InProcessCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # Q13, Q21
-    monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(600.0, 600.0))
+    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(600.0, 600.0))
     project = cluster.project()
     with connect_to(cluster, "a", project, autocommit=True) as ben:
         for number in range(5):

@@ -9,8 +9,8 @@ import httpx
 import pytest
 import sqlalchemy
 
-from sharelite.auth import Role
-from sharelite.tokens import issue, load_keys
+from sharelite.access.auth import Role
+from sharelite.access.tokens import issue, load_keys
 from tests.http.test_app import key_file
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.server_thread import NOTES

@@ -22,7 +22,7 @@ import pytest
 from sharelite.cluster.raft.process_pipe import Setup
 from sharelite.cluster.raft.raft_client import RaftClient
 from sharelite.cluster.raft_port import RECORD_LIMIT, Member, MembershipRejected, Proposal, RaftNotLeader, RaftPort
-from sharelite.errors import TooLarge, Unavailable
+from sharelite.common.errors import TooLarge, Unavailable
 from tests.support.raft_processes import KEY, TIMEOUT, RealCluster, RecordingOwner
 
 

@@ -12,8 +12,8 @@ import apsw
 import httpx
 import pytest
 
+from sharelite.common.errors import DiskFull
 from sharelite.config import SnapshotPolicy
-from sharelite.errors import DiskFull
 from sharelite.storage.checksums import PAGE_SIZE, PAYLOAD_BYTES, write_checksum
 from sharelite.storage.snapshots.manifest import CHUNK
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster

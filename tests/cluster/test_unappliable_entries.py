@@ -12,9 +12,9 @@ import pytest
 
 from sharelite.catalog.project_folders import CATALOG_ID
 from sharelite.cluster.record_payload import DIGEST_BYTES, ProposedEntry, pack
-from sharelite.model import EncodedCommit
-from sharelite.sync.dry_run import DryRun
-from sharelite.sync.log_entry import LogEntry, encode
+from sharelite.common.model import EncodedCommit
+from sharelite.sync.log.log_entry import LogEntry, encode
+from sharelite.sync.mutations.dry_run import DryRun
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.pipeline_internals import PipelineInternals
 from tests.support.replicas import open_project, push, take_offline, texts, trim, write

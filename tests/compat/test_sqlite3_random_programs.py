@@ -206,7 +206,7 @@ def same(theirs: Any, ours: Any) -> bool:
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(TIMEOUT, 10 * TIMEOUT))
+        patch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(TIMEOUT, 10 * TIMEOUT))
         with ServerThread(tmp_path_factory.mktemp("differential") / "data") as serving:
             yield serving
 

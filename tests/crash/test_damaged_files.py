@@ -10,7 +10,7 @@ from shutil import copytree
 
 import pytest
 
-from sharelite.errors import Damaged
+from sharelite.common.errors import Damaged
 from sharelite.storage.checksums import PAGE_SIZE
 from tests.support.http_project import Sql
 from tests.support.server_process import TIMEOUT

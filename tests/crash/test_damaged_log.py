@@ -12,15 +12,15 @@ from typing import Any
 
 import pytest
 
-from sharelite.auth import Identity
-from sharelite.errors import Damaged
-from sharelite.model import Mutation, Outcome
+from sharelite.access.auth import Identity
+from sharelite.common.errors import Damaged
+from sharelite.common.model import Mutation, Outcome
 from sharelite.pipeline.log_rebuild import rebuild_log
 from sharelite.storage.checksums import PAGE_SIZE
 from sharelite.storage.files import Files
 from sharelite.storage.project_databases import ProjectDatabases
-from sharelite.sync.project_log import EntryLost, read_commits
-from sharelite.sync.recent_changes import RecentChanges
+from sharelite.sync.log.project_log import EntryLost, read_commits
+from sharelite.sync.mutations.recent_changes import RecentChanges
 from tests.crash.test_damaged_files import ALL, TEXT, project, rows_when_available, sql_for
 from tests.support.faulty_disk import FaultyFiles, Steps
 from tests.support.server_thread import ServerThread

@@ -8,8 +8,8 @@ from typing import NoReturn
 import apsw
 import pytest
 
-from sharelite.model import Outcome
-from sharelite.sync.apply_changes import DatabaseWriter, Mismatch
+from sharelite.common.model import Outcome
+from sharelite.sync.log.apply_changes import DatabaseWriter, Mismatch
 from tests.support.write_pipelines import Client, insert, new_pipeline
 
 

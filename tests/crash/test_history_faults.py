@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from sharelite.catalog.catalog import Catalog
-from sharelite.errors import ShareliteError
-from sharelite.model import Edit, Mutation, Operation
+from sharelite.common.errors import ShareliteError
+from sharelite.common.model import Edit, Mutation, Operation
 from sharelite.storage.snapshots.snapshot_store import SnapshotStores
 from tests.crash.test_project_deletion import Scenario, folders, run
 from tests.support.faulty_disk import FaultyFiles, Steps

@@ -10,10 +10,10 @@ from typing import Any, NamedTuple
 import apsw
 import pytest
 
-from sharelite.errors import Damaged, NotFound
-from sharelite.model import Mutation, Outcome
+from sharelite.common.errors import Damaged, NotFound
+from sharelite.common.model import Mutation, Outcome
 from sharelite.storage.project_databases import ProjectDatabases
-from sharelite.sync import project_log as logs
+from sharelite.sync.log import project_log as logs
 from tests.support.pipeline_internals import PipelineInternals
 from tests.support.recording_disk import DiskFiles, DiskState, files_after_power_loss, write_files
 from tests.support.write_pipelines import (

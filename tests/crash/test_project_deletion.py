@@ -16,8 +16,8 @@ from typing import Any
 import pytest
 
 from sharelite.catalog.catalog import Catalog
-from sharelite.errors import AlreadyExists, ShareliteError
-from sharelite.model import Edit, Mutation
+from sharelite.common.errors import AlreadyExists, ShareliteError
+from sharelite.common.model import Edit, Mutation
 from sharelite.replication.single_server import SingleServer
 from sharelite.storage.files import Files
 from sharelite.storage.snapshots.snapshot_store import SnapshotStores

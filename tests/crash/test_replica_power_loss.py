@@ -17,14 +17,14 @@ import pytest
 
 from sharelite.cluster.cluster_replicator import ClusterReplicator
 from sharelite.cluster.record_payload import ProposedEntry
-from sharelite.model import Base
+from sharelite.common.model import Base
 from sharelite.pipeline.write_pipeline import WritePipeline
 from sharelite.project.open_pipeline import commit_first_version, open_pipeline
 from sharelite.schema.contract import Contract
 from sharelite.storage.files import Files
 from sharelite.storage.project_databases import ProjectDatabases
 from sharelite.storage.snapshots.manifest import SnapshotHash
-from sharelite.sync.apply_changes import detach_base
+from sharelite.sync.log.apply_changes import detach_base
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.recording_disk import DiskFiles, files_after_power_loss, write_files
 from tests.support.waiting import wait_for

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from sharelite.common.errors import Damaged, NotProcessed
 from sharelite.config import SnapshotPolicy
-from sharelite.errors import Damaged, NotProcessed
 from sharelite.storage.files import Files
 from sharelite.storage.snapshots.manifest import CHUNK, Snapshot, SnapshotName
 from sharelite.storage.snapshots.snapshot_retention import IN_USE_SECONDS, SnapshotAge, retired

@@ -18,13 +18,14 @@ from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import connect
 
 from sharelite.cluster.single_node import SingleNode
-from sharelite.errors import Unavailable
-from sharelite.model import Mutation, MutationId, Outcome, Statement
+from sharelite.common.errors import Unavailable
+from sharelite.common.model import Mutation, MutationId, Outcome, Statement
 from sharelite.schema.contract import Contract
-from sharelite.schema.table_ddl import create_steps
-from sharelite.sync import digests, wire_format
-from sharelite.sync.apply_changes import ChangeWriter
-from sharelite.sync.open_transaction import OpenTransaction
+from sharelite.schema.tables.table_ddl import create_steps
+from sharelite.sync import wire_format
+from sharelite.sync.log import digests
+from sharelite.sync.log.apply_changes import ChangeWriter
+from sharelite.sync.mutations.open_transaction import OpenTransaction
 from sharelite.sync.stored_tables import read_tables
 from tests.support.server_process import RunningServer
 from tests.support.server_thread import TIMEOUT

@@ -20,11 +20,11 @@ from starlette.routing import Mount, Route, WebSocketRoute
 from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import connect
 
-from sharelite.api.http.routes import all_routes
+from sharelite.access.auth import Identity
+from sharelite.api.http.routes.route_table import all_routes
 from sharelite.api.websocket.sql_connection import REQUEST_TYPES
-from sharelite.auth import Identity
 from sharelite.config import BackupPolicy, Limits
-from sharelite.sync.session_messages import Message
+from sharelite.sync.sessions.session_messages import Message
 from tests.support.in_process_cluster import in_process_cluster
 from tests.support.server_thread import TIMEOUT, ServerThread, location
 from tests.support.waiting import wait_for

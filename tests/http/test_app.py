@@ -22,14 +22,14 @@ from websockets.exceptions import InvalidStatus
 from websockets.sync.client import connect
 from websockets.typing import Origin
 
+from sharelite.access.auth import Identity, Role
+from sharelite.access.tokens import issue, load_keys
 from sharelite.app import NoContracts, create_app
-from sharelite.auth import Identity, Role
+from sharelite.common.errors import Unavailable
+from sharelite.common.logs import JsonFormatter
 from sharelite.config import Limits
-from sharelite.errors import Unavailable
-from sharelite.logs import JsonFormatter
 from sharelite.storage.directory_lock import DirectoryInUse
 from sharelite.storage.files import Files
-from sharelite.tokens import issue, load_keys
 from tests.support.pipeline_internals import PipelineInternals
 from tests.support.server_thread import NOTES, LiveSocket, ServerThread, location
 

@@ -14,10 +14,10 @@ from click.testing import CliRunner
 
 import sharelite
 from sharelite.__main__ import sharelite as command
-from sharelite.budget import ByteBudget, Reservation
 from sharelite.cluster.single_node import SingleNode
-from sharelite.errors import Unavailable
+from sharelite.common.errors import Unavailable
 from sharelite.platforms import system
+from sharelite.processes.budget import ByteBudget, Reservation
 from sharelite.schema.contract_inference import empty_contract
 from sharelite.sql.row_spool import MEMORY_BYTES, Spool
 from sharelite.sql.transaction_lease import LeaseTerms
@@ -157,7 +157,7 @@ def test_unique_values_can_be_swapped(own: Sql) -> None:  # Q4
 
 def test_a_write_can_be_retried_after_a_full_disk(sql: Sql, monkeypatch: pytest.MonkeyPatch) -> None:  # Q3
     body = {"statements": ["INSERT INTO note(id) VALUES ('a')"], "id": [CLIENT, 1]}
-    monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(TIMEOUT, TIMEOUT))
+    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(TIMEOUT, TIMEOUT))
     with monkeypatch.context() as full, sql_socket(sql.server, sql.project) as ann:
         ann.request("begin")
         ann.run("INSERT INTO note(id) VALUES ('b')")

@@ -11,8 +11,8 @@ import msgspec
 import pytest
 
 import sharelite
-from sharelite.json_values import commit_from_json
-from sharelite.model import Base, Change, Commit, MergeSource, MutationId
+from sharelite.common.json_values import commit_from_json
+from sharelite.common.model import Base, Change, Commit, MergeSource, MutationId
 from sharelite.sync.wire_format import encode_commit
 from tests.http.test_driver import create_project
 from tests.support.server_process import RunningServer

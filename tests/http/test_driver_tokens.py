@@ -22,9 +22,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 import sharelite
-from sharelite.auth import LEEWAY_SECONDS
+from sharelite.access.auth import LEEWAY_SECONDS
+from sharelite.access.tokens import issue, load_keys
 from sharelite.sql.transaction_lease import LeaseTerms
-from sharelite.tokens import issue, load_keys
 from tests.http.test_app import key_file
 from tests.support.driver_internals import lose_next_response
 from tests.support.server_thread import TIMEOUT, ServerThread
@@ -274,7 +274,7 @@ def test_an_expired_token_is_renewed_by_the_callback(tmp_path: Path, monkeypatch
 
 def test_after_a_fork_each_process_has_a_connection_of_its_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     # D22
-    monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(TIMEOUT, TIMEOUT))
+    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(TIMEOUT, TIMEOUT))
     with ServerThread(tmp_path / "data") as server:
         project = server.http.post("/v1/projects", json={"name": "plan", "contract": SCENE}).json()["id"]
         words = [sys.executable, "-c", FORKS, f"sharelite://127.0.0.1:{server.port}/{project}"]

@@ -9,10 +9,10 @@ from typing import Any
 import httpx
 import pytest
 
+from sharelite.access.auth import Identity
 from sharelite.app import create_app
-from sharelite.auth import Identity
 from sharelite.schema.contract import Contract
-from sharelite.sync.edit_rights import unknown_edit_rights
+from sharelite.sync.mutations.edit_rights import unknown_edit_rights
 from tests.support.contract_files import VECTORS
 from tests.support.server_thread import ServerThread
 

@@ -19,7 +19,7 @@ from typing import Any
 import pytest
 
 from sharelite.schema.contract import Contract
-from sharelite.schema.plain_tables import create_plain
+from sharelite.schema.tables.plain_tables import create_plain
 from sharelite.transfer.export_service import MAX_WORKING
 from sharelite.transfer.transfer_worker import MAX_ANSWER_BYTES
 from tests.support.foreign_databases import SAMPLE, create_database, rows

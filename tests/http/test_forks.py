@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
+from sharelite.access.auth import Identity, Role
 from sharelite.app import create_app
-from sharelite.auth import Identity, Role
 from sharelite.catalog.data_verifier import Verifier
 from sharelite.config import BackupPolicy
 from sharelite.storage.folder_store import open_backup

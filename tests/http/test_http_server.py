@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
+from sharelite.cli.commands.serve import bind_socket
 from sharelite.cli.http_server import HttpServer, uvicorn_config
-from sharelite.cli.serve import bind_socket
 
 REQUEST = b"GET /v1/projects/%b HTTP/1.1\r\nhost: localhost\r\n\r\n"
 UPGRADE = (

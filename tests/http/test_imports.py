@@ -13,7 +13,7 @@ import apsw
 import pytest
 
 from sharelite.config import Limits
-from sharelite.sync.digests import database_digest
+from sharelite.sync.log.digests import database_digest
 from sharelite.sync.stored_tables import read_tables
 from sharelite.transfer.import_database import PARALLEL_BYTES
 from tests.support.foreign_databases import SAMPLE, database_bytes

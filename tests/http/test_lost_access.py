@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from sharelite.auth import Identity
+from sharelite.access.auth import Identity
 from sharelite.config import Limits
 from tests.support.server_thread import ServerThread
 

@@ -20,7 +20,7 @@ from schemathesis.specs.openapi.checks import (
 from starlette.routing import Route
 
 from sharelite.api.http.openapi import document
-from sharelite.api.http.routes import all_routes
+from sharelite.api.http.routes.route_table import all_routes
 from tests.support.server_thread import NOTES, ServerThread
 
 CHECKS = [

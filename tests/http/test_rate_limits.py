@@ -8,7 +8,7 @@ from pathlib import Path
 
 from sharelite.config import Limits
 from sharelite.project.fairness import FairScheduler
-from sharelite.sync.rate_limit import RateLimiter
+from sharelite.sync.sessions.rate_limit import RateLimiter
 from tests.support.server_thread import ServerThread
 
 

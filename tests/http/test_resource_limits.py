@@ -15,12 +15,12 @@ import apsw
 import pytest
 from websockets.exceptions import ConnectionClosed
 
-from sharelite.auth import Identity
-from sharelite.budget import FREE_BYTES, Reservation
+from sharelite.access.auth import Identity
+from sharelite.common.errors import Unavailable
+from sharelite.common.model import Statement
 from sharelite.config import MIB, Limits
-from sharelite.errors import Unavailable
-from sharelite.model import Statement
-from sharelite.project.project_sql import StatementRejected
+from sharelite.processes.budget import FREE_BYTES, Reservation
+from sharelite.project.sql.project_sql import StatementRejected
 from tests.support.http_project import Sql, error
 from tests.support.server_thread import TIMEOUT, ServerThread
 from tests.support.sql_websocket import Rejection, sql_socket
@@ -88,7 +88,7 @@ def test_a_transaction_that_exceeds_its_memory_is_rolled_back(sql: Sql) -> None:
 def test_a_write_that_cannot_be_interrupted_is_killed(sql: Sql, monkeypatch: pytest.MonkeyPatch) -> None:  # Q640
     with monkeypatch.context() as patch:
         patch.setattr("sharelite.sql.sql_guard.WRITE_SECONDS", 0.1)
-        patch.setattr("sharelite.project.dry_runs.VALIDATION_SECONDS", 0.0)
+        patch.setattr("sharelite.project.sql.dry_runs.VALIDATION_SECONDS", 0.0)
         status, code, message = sql.rejected(f"INSERT INTO item(v) VALUES ({SLOW})")
 
     assert (status, code) == (422, "over_budget") and "time limit" in message

@@ -16,14 +16,14 @@ from zipfile import ZipFile
 import pytest
 from pycrdt import Doc, Text
 
+from sharelite.access.auth import Identity
 from sharelite.app import create_app
-from sharelite.auth import Identity
 from sharelite.catalog import text_compaction
 from sharelite.config import BackupPolicy
-from sharelite.project.shared_text import Compaction, StoredText
-from sharelite.project.yjs_update import encode_number
+from sharelite.project.text.shared_text import Compaction, StoredText
+from sharelite.project.text.yjs_update import encode_number
 from sharelite.storage.folder_store import open_backup
-from sharelite.sync.text_limits import MAX_BYTES
+from sharelite.sync.mutations.text_limits import MAX_BYTES
 from tests.support.backup_stores import wait_for_backup
 from tests.support.http_project import HttpProject, error
 from tests.support.import_export import export_bytes

@@ -15,7 +15,7 @@ import httpx
 import pytest
 
 from scripts.system_tools import find_nginx
-from sharelite.auth import Identity
+from sharelite.access.auth import Identity
 from tests.support.free_ports import free_port
 from tests.support.server_thread import TIMEOUT, ServerThread
 

@@ -17,7 +17,7 @@ from typing import Any
 import httpx
 import pytest
 
-from sharelite.auth import Identity
+from sharelite.access.auth import Identity
 from sharelite.catalog.log_follower import PendingRun
 from sharelite.catalog.snapshot_maintenance import snapshot_schedule
 from sharelite.config import SnapshotPolicy

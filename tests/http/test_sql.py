@@ -17,9 +17,9 @@ import apsw
 import pytest
 from starlette.requests import HTTPConnection
 
+from sharelite.access.auth import Identity
 from sharelite.app import create_app
-from sharelite.auth import Identity
-from sharelite.child_process import MAX_MESSAGE_BYTES
+from sharelite.processes.child_process import MAX_MESSAGE_BYTES
 from sharelite.sql import statement_kind
 from sharelite.sql.sql_guard import MAX_MEMORY_BYTES, SqlGuard, Watchdog
 from tests.support.http_project import Sql, error
@@ -215,12 +215,12 @@ def test_a_version_with_a_snapshot_can_be_queried(sql: Sql) -> None:  # Q5
 
 
 def test_a_read_at_a_future_version_waits_for_it(sql: Sql, monkeypatch: pytest.MonkeyPatch) -> None:  # Q5
-    monkeypatch.setattr("sharelite.project.project_sql.VERSION_WAIT_SECONDS", 60.0)
+    monkeypatch.setattr("sharelite.project.sql.project_sql.VERSION_WAIT_SECONDS", 60.0)
     version = sql.version()
     later = threading.Timer(0.1, lambda: sql.run("INSERT INTO note(id) VALUES ('a')"))
     later.start()
     assert sql.post("SELECT count(*) FROM note", at=version + 1).json()["results"][0]["rows"] == [[1]]
-    monkeypatch.setattr("sharelite.project.project_sql.VERSION_WAIT_SECONDS", 0.05)
+    monkeypatch.setattr("sharelite.project.sql.project_sql.VERSION_WAIT_SECONDS", 0.05)
     status, code, message = sql.rejected("SELECT 1", at=version + 99)
     assert (status, code) == (503, "unavailable") and f"at version {version + 1}" in message
 

@@ -9,12 +9,12 @@ from typing import Any
 import apsw
 import pytest
 
-from sharelite.errors import Rejected
-from sharelite.project.sql_definitions import apply_ddl
+from sharelite.common.errors import Rejected
+from sharelite.project.sql.sql_definitions import apply_ddl
 from sharelite.schema.contract import Contract
 from sharelite.schema.contract_inference import empty_contract
-from sharelite.schema.table_ddl import create_steps
-from sharelite.sync.schema_steps import run_steps
+from sharelite.schema.tables.table_ddl import create_steps
+from sharelite.sync.log.schema_steps import run_steps
 from tests.support.http_project import Sql
 from tests.support.server_thread import ServerThread
 from tests.support.sql_websocket import Rejection, sql_socket

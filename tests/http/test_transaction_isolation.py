@@ -42,7 +42,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
 @pytest.fixture(autouse=True)
 def long_leases(monkeypatch: pytest.MonkeyPatch) -> None:
     """On a busy machine, a transaction can wait for longer than its usual two seconds."""
-    monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(600.0, 600.0))
+    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(600.0, 600.0))
 
 
 @pytest.fixture

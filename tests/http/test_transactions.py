@@ -260,7 +260,7 @@ def test_a_commit_without_changes_consumes_its_id(server: ServerThread, project:
 def test_an_idle_transaction_is_rolled_back(
     server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # Q13
-    monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(0.2, 5.0))
+    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(0.2, 5.0))
     with sql_socket(server, project) as ann, server.open(project) as ws:
         ann.begin()
         ann.run(INSERT, "a")
@@ -275,7 +275,7 @@ def test_an_idle_transaction_is_rolled_back(
 def test_a_transaction_above_its_time_limit_is_rolled_back(
     server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # Q13
-    monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(0.3, 0.5))
+    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(0.3, 0.5))
     with sql_socket(server, project) as ann:
         ann.begin("immediate")
         with pytest.raises(Rejection) as failed:
@@ -288,7 +288,7 @@ def test_a_transaction_above_its_time_limit_is_rolled_back(
 def test_a_late_commit_reports_the_expired_lease(
     server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # Q13
-    monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(0.2, 30.0))
+    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(0.2, 30.0))
     with sql_socket(server, project) as ann, sql_socket(server, project) as bob:
         ann.begin("immediate")
         bob.begin("immediate")
@@ -301,7 +301,7 @@ def test_a_late_commit_reports_the_expired_lease(
 def test_a_long_statement_ends_with_the_lease(
     server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # Q13
-    monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(0.3, 0.5))
+    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(0.3, 0.5))
     with sql_socket(server, project) as ann:
         ann.begin("immediate")
         assert fails(ann, ENDLESS).transaction == "gone"
@@ -312,7 +312,7 @@ def test_a_long_statement_ends_with_the_lease(
 def test_a_long_read_transaction_expires(
     server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # Q13
-    monkeypatch.setattr("sharelite.project.interactive_transactions.READING", LeaseTerms(0.2, 5.0))
+    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.READING", LeaseTerms(0.2, 5.0))
     with sql_socket(server, project) as ann:
         ann.begin()
         ids(ann)
@@ -332,7 +332,7 @@ def test_each_statement_renews_the_lease() -> None:  # Q13
 @pytest.fixture
 def endless_leases(monkeypatch: pytest.MonkeyPatch) -> None:
     """Prevents rollbacks of expired transactions."""
-    monkeypatch.setattr("sharelite.project.interactive_transactions.WRITING", LeaseTerms(600.0, 600.0))
+    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(600.0, 600.0))
 
 
 def test_a_connection_that_ends_rolls_back_at_once(
@@ -464,7 +464,7 @@ def test_a_rollback_over_http_interrupts_the_running_statement(server: ServerThr
 def test_transactions_over_http_are_limited_in_number(
     server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # Q15
-    monkeypatch.setattr("sharelite.project.interactive_transactions.MAX_PER_CLIENT", 2)
+    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.MAX_PER_CLIENT", 2)
     opened = [server.http.post(f"/v1/projects/{project}/transactions", json={}) for _ in range(3)]
     assert [answer.status_code for answer in opened] == [201, 201, 429]
     for answer in opened[:2]:

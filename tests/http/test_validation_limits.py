@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from sharelite.schema.json_schema import SchemaValidator
+from sharelite.schema.validation.json_schema import SchemaValidator
 from tests.support.http_project import HttpProject, error
 from tests.support.server_thread import ServerThread
 

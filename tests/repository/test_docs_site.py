@@ -12,7 +12,7 @@ import pytest
 from scripts.docs_site.build import ROOT, SITE, page_name, read_documents, target_of
 from sharelite.__main__ import COMMANDS
 from sharelite.api.http.api_route import ApiRoute
-from sharelite.api.http.routes import all_routes
+from sharelite.api.http.routes.route_table import all_routes
 
 
 @cache

@@ -27,6 +27,7 @@ FAULTS: list[tuple[Check, dict[str, str], str]] = [
     (layers.client_layers, CYCLE, "import cycle"),
     (layers.public_entries, {**PACKAGE, "console/src/a.ts": "export * from '../../client-js/dist/a.js'"}, "not public"),
     (layers.public_entries, {**PACKAGE, "demo/src/A.tsx": "import('sharelite/dist/a.js')"}, "not public"),
+    (layers.folder_sizes, {f"server/sync/m{number}.py": "" for number in range(30)}, "has 30 modules"),
     (layers.replaceable_libraries, {"server/api/a.py": "import boto3"}, "only server/storage/"),
     (
         layers.installed_packages,

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from sharelite.cluster import proposal_batch
-from sharelite.model import Mutation, MutationId, Outcome
-from sharelite.sync import log_entry as entries
+from sharelite.common.model import Mutation, MutationId, Outcome
+from sharelite.sync.log import log_entry as entries
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.pipeline_internals import PipelineInternals
 from tests.support.waiting import wait_for

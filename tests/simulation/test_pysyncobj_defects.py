@@ -28,7 +28,7 @@ from sharelite.cluster.raft.owner_events import CommittedRecords, DeliveryCursor
 from sharelite.cluster.raft.pysyncobj_engine import UnsupportedPySyncObj
 from sharelite.cluster.raft.raft_node import RaftNode
 from sharelite.cluster.raft_port import Member
-from sharelite.errors import Damaged
+from sharelite.common.errors import Damaged
 from tests.simulation.raft_simulation import FOLDER, NullPoller, clock
 from tests.support.memory_disk import MemoryDisk
 from tests.support.raft_processes import TIMEOUT, RealCluster

@@ -9,10 +9,10 @@ from typing import Any
 
 import apsw
 
+from sharelite.common.sql_syntax import quoted
 from sharelite.schema.contract import Contract
 from sharelite.schema.contract_files import read
-from sharelite.schema.table_ddl import create_steps, singletons
-from sharelite.sql_syntax import quoted
+from sharelite.schema.tables.table_ddl import create_steps, singletons
 
 ROOT = Path(__file__).resolve().parents[2]
 CONTRACTS = ROOT / "contracts"

@@ -7,7 +7,7 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from sharelite.model import Row
+from sharelite.common.model import Row
 from sharelite.schema.canonical_json import canonical
 from sharelite.schema.contract_column import Column
 from sharelite.schema.contract_table import Table

@@ -12,7 +12,7 @@ import sys
 from collections import Counter
 from pathlib import Path
 
-from sharelite.errors import FileRejected
+from sharelite.common.errors import FileRejected
 from sharelite.transfer import import_database
 from sharelite.transfer.transfer_process import limit_resources
 from tests.support.foreign_databases import mutants

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from sharelite.cli.demo import packaged_operations
-from sharelite.model import Operation
+from sharelite.cli.commands.demo import packaged_operations
+from sharelite.common.model import Operation
 
 
 def demo_operations(cities: int) -> list[Operation]:

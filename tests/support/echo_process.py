@@ -5,8 +5,8 @@ import os
 import time
 from collections.abc import Callable
 
-from sharelite.errors import Damaged
-from sharelite.worker_process import CONTINUE, Request, serve
+from sharelite.common.errors import Damaged
+from sharelite.processes.worker_process import CONTINUE, Request, serve
 
 
 class EchoFailed(Exception):

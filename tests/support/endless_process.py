@@ -3,7 +3,7 @@
 import threading
 from typing import Any
 
-from sharelite.worker_process import Request, serve
+from sharelite.processes.worker_process import Request, serve
 
 
 class Endless:

@@ -2,8 +2,8 @@
 
 import os
 
-from sharelite.child_process import frame_message
 from sharelite.platforms import system
+from sharelite.processes.child_process import frame_message
 
 
 def main() -> None:

@@ -11,8 +11,9 @@ from typing import Any
 
 from sharelite.catalog.project_folders import NodeResources
 from sharelite.config import Limits
-from sharelite.project.query_process import Function, Queries, Source
-from sharelite.project.worker_pool import MAX_BATCHES, Workers
+from sharelite.processes.worker_process import CANCEL, CONTINUE, Request
+from sharelite.project.sql.query_process import Function, Queries, Source
+from sharelite.project.workers import MAX_BATCHES, Workers
 from sharelite.sql.reads import OnRows
 from sharelite.storage.files import Files
 from sharelite.storage.snapshots.chunk_store import ChunkStore
@@ -20,7 +21,6 @@ from sharelite.storage.snapshots.chunk_worker import Unfinished
 from sharelite.storage.snapshots.chunking import ChunkResult, ChunkTask, make_chunks
 from sharelite.storage.snapshots.snapshot_store import SnapshotStores
 from sharelite.storage.snapshots.wal_overlay import WalOverlay
-from sharelite.worker_process import CANCEL, CONTINUE, Request
 
 
 def workers_on(pool: Executor, batches: int = MAX_BATCHES) -> Workers:

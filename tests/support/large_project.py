@@ -14,8 +14,8 @@ from typing import Any
 import apsw
 
 from sharelite.schema.contract import Contract
-from sharelite.schema.table_ddl import create_steps
-from sharelite.sync import apply_changes
+from sharelite.schema.tables.table_ddl import create_steps
+from sharelite.sync.log import apply_changes
 
 PROJECT = "1a" * 16
 VERSION = 7

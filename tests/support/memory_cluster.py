@@ -31,7 +31,7 @@ from sharelite.cluster.raft_port import (
     RaftRole,
     Status,
 )
-from sharelite.errors import TooLarge
+from sharelite.common.errors import TooLarge
 
 T = TypeVar("T")
 

@@ -11,7 +11,7 @@ import apsw
 
 from sharelite.pipeline.write_pipeline import WritePipeline
 from sharelite.project.project import Project
-from sharelite.sync.project_log import last_position
+from sharelite.sync.log.project_log import last_position
 
 
 class PipelineInternals:

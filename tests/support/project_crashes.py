@@ -29,8 +29,8 @@ from typing import Any, NamedTuple
 import apsw
 
 from sharelite.catalog.catalog import Catalog
-from sharelite.errors import ShareliteError
-from sharelite.model import Base
+from sharelite.common.errors import ShareliteError
+from sharelite.common.model import Base
 from sharelite.replication.single_server import SingleServer
 from sharelite.schema.contract import Contract
 from sharelite.storage.checksums import VFS

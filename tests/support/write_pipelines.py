@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from sharelite.cluster.single_node import SingleNode
-from sharelite.model import (
+from sharelite.common.model import (
     Change,
     Edit,
     Expectation,
@@ -26,7 +26,7 @@ from sharelite.model import (
 from sharelite.pipeline.interfaces import Replicator
 from sharelite.pipeline.write_pipeline import BatchResult, WritePipeline
 from sharelite.project.open_pipeline import commit_first_version, create_translation
-from sharelite.project.snapshot_publisher import Publisher
+from sharelite.project.snapshots.snapshot_publisher import Publisher
 from sharelite.schema.contract import Contract
 from sharelite.storage.checksums import VFS
 from sharelite.storage.files import Files
@@ -34,8 +34,9 @@ from sharelite.storage.project_databases import ProjectDatabases
 from sharelite.storage.snapshots.chunk_store import ChunkStore
 from sharelite.storage.snapshots.chunk_worker import ChunkMaker
 from sharelite.storage.snapshots.snapshot_store import ManifestCache, Snapshots
-from sharelite.sync import digests, stored_tables, wire_format
-from sharelite.sync.server_functions import Function, ServerFunction
+from sharelite.sync import stored_tables, wire_format
+from sharelite.sync.log import digests
+from sharelite.sync.mutations.server_functions import Function, ServerFunction
 from tests.support.in_process_workers import InProcessChunkMaker
 from tests.support.pipeline_internals import PipelineInternals
 

@@ -1,6 +1,6 @@
 /**
  * Reads `anyOf` and `oneOf`, with which Pydantic and Zod write optional values, literals and unions of models. The
- * results must equal those of server/schema/unions.py.
+ * results must equal those of server/schema/tables/unions.py.
  */
 import { isObject } from '../capture/wire.js';
 import { memo } from '../memo.js';

@@ -1,4 +1,4 @@
-/** Reads and writes the string of a shared text in a Yjs document, as server/project/text_content.py does (SPEC Y3). */
+/** Reads and writes the string of a shared text in a Yjs document, as server/project/text/text_content.py does (SPEC Y3). */
 import { sha256 } from '@noble/hashes/sha2.js';
 import { bytesToHex } from '@noble/hashes/utils.js';
 import * as Y from 'yjs';

@@ -1,4 +1,4 @@
-/** Finds what differs between two texts, with a patience diff. server/project/text_diff.py has the same algorithm. */
+/** Finds what differs between two texts, with a patience diff. server/project/text/text_diff.py has the same algorithm. */
 import { memo } from '../memo.js';
 
 const TOKEN = /[0-9A-Za-z]+|./gsu;

@@ -1,6 +1,6 @@
 /**
  * Decides which updates of a shared text are valid, and in which order they apply (SPEC Y4, Y5, Y624). Editors crash on
- * content that they do not expect, so they never get it. server/project/text_structure.py has the same rules.
+ * content that they do not expect, so they never get it. server/project/text/text_structure.py has the same rules.
  */
 import * as Y from 'yjs';
 import { memo } from '../memo.js';

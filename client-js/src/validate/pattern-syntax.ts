@@ -1,4 +1,4 @@
-/** Translates a pattern of a contract for RE2. The server has verified its syntax (server/schema/patterns.py). */
+/** Translates a pattern of a contract for RE2. The server has verified its syntax (server/schema/validation/patterns.py). */
 
 export interface TranslatedPattern {
   text: string;

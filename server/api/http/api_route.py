@@ -12,8 +12,8 @@ from starlette.responses import Response
 from starlette.routing import Route
 from starlette.types import Receive, Scope, Send
 
-from ...auth import ANONYMOUS_IDENTITY, Identity
-from ...errors import Forbidden
+from ...access.auth import ANONYMOUS_IDENTITY, Identity
+from ...common.errors import Forbidden
 from ...service.catalog_access import CatalogAccess
 from ...service.download_access import DownloadAccess
 from ...service.feed_access import FeedAccess

@@ -10,15 +10,15 @@ from typing import get_args
 
 from starlette.requests import Request
 
-from ...auth import ANONYMOUS_IDENTITY, Identity, rate_limit_key
-from ...budget import Reservation
+from ...access.auth import ANONYMOUS_IDENTITY, Identity, rate_limit_key
+from ...common.errors import BadRequest, ProjectStopped, RateLimited, ShareliteError, Unauthenticated, Unavailable
 from ...config import Settings
-from ...errors import BadRequest, ProjectStopped, RateLimited, ShareliteError, Unauthenticated, Unavailable
+from ...processes.budget import Reservation
 from ...service.download_access import SignedAccess
 from ...service.permissions import ProjectAction
 from ...service.project_access import ProjectAccess, ReadLevel
 from ...service.services import Services
-from ...sync.rate_limit import RateLimiter
+from ...sync.sessions.rate_limit import RateLimiter
 from ..websocket.sql_connection import SqlSockets
 from ..websocket.websockets import WebSockets
 from .gzip_encoding import ChunkCompressor

@@ -11,10 +11,10 @@ from starlette.responses import Response
 from starlette.routing import Route
 from starlette.types import Scope
 
-from ...auth import Identity
-from ...errors import Forbidden, ShareliteError, Unauthenticated
-from ...model import ValidationError
-from ...project.project_sql import StatementRejected
+from ...access.auth import Identity
+from ...common.errors import Forbidden, ShareliteError, Unauthenticated
+from ...common.model import ValidationError
+from ...project.sql.project_sql import StatementRejected
 from ...service.project_access import MutationForbidden
 
 STATUS = {

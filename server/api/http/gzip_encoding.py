@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from starlette.datastructures import Headers
 
 if TYPE_CHECKING:
-    from .snapshot_routes import SnapshotBody
+    from .routes.snapshot_routes import SnapshotBody
 
 #: A gzip header without name and time (RFC 1952 section 2.3), and an empty last block.
 HEADER = b"\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\xff"

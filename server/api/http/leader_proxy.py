@@ -18,7 +18,7 @@ from starlette.responses import RedirectResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from ...cluster.forwarding import WrongNode
-from ...errors import ShareliteError, TooLarge
+from ...common.errors import ShareliteError, TooLarge
 from ...replication.forwarded_requests import ForwardedRequest, ForwardedResponse, forward_to_leader
 from . import error_responses, request_body
 from .backend import IDENTITY, Backend

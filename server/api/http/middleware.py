@@ -18,11 +18,11 @@ from starlette.datastructures import MutableHeaders
 from starlette.exceptions import HTTPException
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from ...common.errors import BadRequest, ShareliteError
+from ...common.logs import REQUEST_ID, request_id
+from ...common.metrics import Metrics
 from ...config import Settings
-from ...errors import BadRequest, ShareliteError
-from ...logs import REQUEST_ID, request_id
-from ...metrics import Metrics
-from ...sync.session_actions import TRY_LATER
+from ...sync.sessions.session_actions import TRY_LATER
 from . import error_responses
 from .backend import CLEANUP, IDENTITY
 from .error_responses import HttpError

@@ -10,8 +10,8 @@ import msgspec
 from msgspec import Meta, Struct
 from starlette.requests import Request
 
-from ...errors import BadRequest, TooLarge, Unavailable
-from ...json_values import SAFE_INTEGER, decoded_size
+from ...common.errors import BadRequest, TooLarge, Unavailable
+from ...common.json_values import SAFE_INTEGER, decoded_size
 from .backend import backend
 from .error_responses import HttpError
 

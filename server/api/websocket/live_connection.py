@@ -17,16 +17,16 @@ import msgspec
 from msgspec import Raw
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
-from ...auth import LEEWAY_SECONDS, rate_limit_key
-from ...errors import CursorGone, MutationOutcomeUnknown, ShareliteError
-from ...model import Outcome
+from ...access.auth import LEEWAY_SECONDS, rate_limit_key
+from ...common.errors import CursorGone, MutationOutcomeUnknown, ShareliteError
+from ...common.model import Outcome
 from ...service.download_access import DownloadAccess
 from ...service.feed_access import FeedAccess
 from ...service.permissions import ProjectAction
 from ...service.project_access import ProjectAccess
-from ...sync.client_session import ClientSession
-from ...sync.session_actions import AdmitMutation, Authenticate, CloseSession, Greeting, ReadLog, WakeSessions
-from ...sync.session_messages import Sender
+from ...sync.sessions.client_session import ClientSession
+from ...sync.sessions.session_actions import AdmitMutation, Authenticate, CloseSession, Greeting, ReadLog, WakeSessions
+from ...sync.sessions.session_messages import Sender
 
 if TYPE_CHECKING:
     from ...project.project import Project

@@ -8,8 +8,8 @@ from msgspec import Struct
 
 from ...cluster.node_links import NodeLinks
 from ...cluster.node_messages import NodeMessage
-from ...sync.presence import PresenceForwarder
-from ...sync.session_messages import Sender
+from ...sync.sessions.presence import PresenceForwarder
+from ...sync.sessions.session_messages import Sender
 from .project_room import ProjectRoom
 
 

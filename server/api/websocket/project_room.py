@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING
 import msgspec
 from msgspec import Raw
 
+from ...common.errors import ShareliteError
+from ...common.metrics import Metrics
 from ...config import Limits
-from ...errors import ShareliteError
-from ...metrics import Metrics
-from ...sync.client_session import ClientSession
-from ...sync.presence import Pacing, PresenceFeed, PresenceForwarder
-from ...sync.session_messages import Sender
+from ...sync.sessions.client_session import ClientSession
+from ...sync.sessions.presence import Pacing, PresenceFeed, PresenceForwarder
+from ...sync.sessions.session_messages import Sender
 
 if TYPE_CHECKING:
     from ...project.project import Project

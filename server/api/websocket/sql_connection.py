@@ -15,19 +15,19 @@ import msgspec
 from msgspec import Raw, Struct
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
-from ...auth import ANONYMOUS_IDENTITY, rate_limit_key
-from ...budget import Reservation
+from ...access.auth import ANONYMOUS_IDENTITY, rate_limit_key
+from ...common.errors import BadRequest, RateLimited, ShareliteError, Unavailable
+from ...common.json_values import decoded_size
 from ...config import Settings
-from ...errors import BadRequest, RateLimited, ShareliteError, Unavailable
-from ...json_values import decoded_size
-from ...project.project_sql import ResponseEnd, StatementRejected
+from ...processes.budget import Reservation
+from ...project.sql.project_sql import ResponseEnd, StatementRejected
 from ...service.permissions import ProjectAction
 from ...service.project_access import ProjectAccess
 from ...service.services import Services
 from ...service.sql_access import SqlSession
 from ...sql import sql_requests
 from ...sql.transaction_lease import WRITING
-from ...sync.session_actions import close_code
+from ...sync.sessions.session_actions import close_code
 
 logger = logging.getLogger(__name__)
 #: Requests that are received while another one is processed.

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 
 from starlette.websockets import WebSocket
 
+from ...common.errors import RateLimited, ShareliteError
+from ...common.model import Outcome
 from ...config import Settings
-from ...errors import RateLimited, ShareliteError
-from ...model import Outcome
 from ...service.services import Services
-from ...sync.session_actions import AdmitMutation
-from ...sync.session_messages import Sender
+from ...sync.sessions.session_actions import AdmitMutation
+from ...sync.sessions.session_messages import Sender
 from .live_connection import LiveConnection
 from .presence_relay import PresenceRelay
 from .project_room import ForeignClient, ProjectRoom

@@ -16,7 +16,7 @@ from typing import Any
 import msgpack
 from msgspec import Struct
 
-from ...errors import Damaged
+from ...common.errors import Damaged
 from . import journal_frames
 from .journal_disk import Disk
 from .journal_frames import FrameKind, JournalFrame

@@ -14,7 +14,7 @@ from pathlib import Path
 import msgpack
 from msgspec import Struct
 
-from ...errors import Damaged, ShareliteError
+from ...common.errors import Damaged, ShareliteError
 from . import journal_frames
 from .journal_disk import Disk, DiskFile
 from .journal_frames import FrameKind, JournalFrame

@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec import Struct
 
-from ...errors import ShareliteError
+from ...common.errors import ShareliteError
 from .journal import Entry, Journal
 from .journal_segments import REJOIN_HINT
 

@@ -1,4 +1,4 @@
-"""Messages between the serving process and its Raft process: msgpack over the socket of `child_process.py`.
+"""Messages between the serving process and its Raft process: msgpack over the socket of `processes/child_process.py`.
 
 to Raft:
     [SETUP, setup]  sent first, so that the key never appears on a command line
@@ -25,7 +25,7 @@ import msgpack
 import msgspec
 from msgspec import Struct
 
-from ...child_process import frame_message, split_messages
+from ...processes.child_process import frame_message, split_messages
 from ..raft_port import Member
 from .journal import JournalSizes
 from .message_guard import RaftTiming

@@ -9,7 +9,7 @@ import pysyncobj.pickle
 import pysyncobj.syncobj
 import pysyncobj.version
 
-from ...errors import ShareliteError
+from ...common.errors import ShareliteError
 from ...platforms import system
 
 #: RaftNode overrides private methods, so no other version will do.

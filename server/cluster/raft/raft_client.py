@@ -16,8 +16,8 @@ from typing import Any
 import msgpack
 import msgspec
 
-from ...child_process import ChildProcess
-from ...errors import MutationOutcomeUnknown, ShareliteError, TooLarge, Unavailable
+from ...common.errors import MutationOutcomeUnknown, ShareliteError, TooLarge, Unavailable
+from ...processes.child_process import ChildProcess
 from ..raft_port import (
     RECORD_LIMIT,
     Member,

@@ -20,9 +20,9 @@ from typing import Any
 
 import msgspec
 
-from ...child_process import SocketWriter
-from ...errors import ShareliteError
+from ...common.errors import ShareliteError
 from ...platforms import system
+from ...processes.child_process import SocketWriter
 from ..peer_tls import PeerCredentials
 from ..raft_port import Member, MembershipRejected, RaftNotLeader, Status
 from . import members, pysyncobj_engine

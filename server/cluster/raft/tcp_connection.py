@@ -6,8 +6,8 @@ import socket
 from collections import deque
 from collections.abc import Callable
 
+from ...common.tcp_keepalive import enable_keepalive
 from ...platforms import system
-from ...tcp_keepalive import enable_keepalive
 from ..cluster_config import CannotListen
 from .message_guard import SafetyViolation
 from .poller import READ, WRITE, Poller

@@ -13,8 +13,16 @@ from typing import Any, NamedTuple
 
 import apsw
 
-from ...imported_schema import SkippedItem, Storage, Survey, SurveyedColumn, SurveyedReference, SurveyedTable, affinity
-from ...sql_syntax import quoted
+from ...common.imported_schema import (
+    SkippedItem,
+    Storage,
+    Survey,
+    SurveyedColumn,
+    SurveyedReference,
+    SurveyedTable,
+    affinity,
+)
+from ...common.sql_syntax import quoted
 from .foreign_database import STEPS_PER_CHECK, Clock
 
 SCHEMA = "SELECT type, name, tbl_name, sql FROM main.sqlite_schema ORDER BY rowid"

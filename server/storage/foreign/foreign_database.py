@@ -16,7 +16,7 @@ from urllib.parse import quote
 
 import apsw
 
-from ...errors import FileRejected
+from ...common.errors import FileRejected
 
 MAGIC = b"SQLite format 3\x00"
 #: Views and triggers are parsed but never run, so the limits must allow those of ordinary files.

@@ -7,10 +7,10 @@ from typing import Any
 
 import apsw
 
-from ...errors import FileRejected
-from ...imported_schema import ColumnPlan, SkippedItem, TablePlan
-from ...model import Value
-from ...sql_syntax import quoted
+from ...common.errors import FileRejected
+from ...common.imported_schema import ColumnPlan, SkippedItem, TablePlan
+from ...common.model import Value
+from ...common.sql_syntax import quoted
 from .file_survey import LARGEST
 
 #: Matches only the table that SQLite itself creates, so that a forged one is not read.

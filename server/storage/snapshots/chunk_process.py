@@ -6,9 +6,9 @@ import threading
 import time
 from pathlib import Path
 
-from ...errors import Damaged
+from ...common.errors import Damaged
 from ...platforms import system
-from ...worker_process import Request, serve
+from ...processes.worker_process import Request, serve
 from ..files import Files
 from .chunk_store import ChunkStore
 from .chunking import ChunkResult, ChunkTask, make_chunks

@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
-from ...errors import Damaged
+from ...common.errors import Damaged
 from ...platforms import system
 from ..files import WRITEBACK_BYTES, Files
 from .manifest import CHUNK, Manifest

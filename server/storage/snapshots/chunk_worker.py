@@ -14,8 +14,8 @@ from functools import partial
 from pathlib import Path
 from typing import Protocol
 
-from ...errors import Damaged
-from ...worker_process import Cancelled, NoProgress, ProcessEnded, WorkerProcess
+from ...common.errors import Damaged
+from ...processes.worker_process import Cancelled, NoProgress, ProcessEnded, WorkerProcess
 from .chunk_store import ChunkStore
 from .chunking import ChunkResult, ChunkTask
 from .wal_overlay import WalOverlay

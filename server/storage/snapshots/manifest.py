@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from ...errors import Damaged
+from ...common.errors import Damaged
 from ...platforms import system
 
 FORMAT = 1

@@ -3,7 +3,7 @@ cache (SPEC I)."""
 
 from __future__ import annotations
 
-from ...errors import Damaged
+from ...common.errors import Damaged
 from .chunk_store import ChunkStore
 from .manifest import CHUNK, Manifest
 from .wal_overlay import PAGES_IN_CHUNK

@@ -15,7 +15,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
-from ...errors import Damaged, ShareliteError
+from ...common.errors import Damaged, ShareliteError
 from ..files import Files
 from .manifest import Snapshot, describe
 

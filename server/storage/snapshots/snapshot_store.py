@@ -15,8 +15,8 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
+from ...common.errors import Damaged
 from ...config import SnapshotPolicy
-from ...errors import Damaged
 from ...platforms import system
 from ..files import Files
 from .chunk_store import ChunkStore

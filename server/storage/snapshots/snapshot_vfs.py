@@ -12,7 +12,7 @@ from functools import lru_cache
 
 import apsw
 
-from ...errors import Damaged
+from ...common.errors import Damaged
 from ..project_databases import ProjectDatabases
 from .chunk_store import ChunkStore
 from .manifest import CHUNK, Manifest, Snapshot

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from ...errors import Damaged
+from ...common.errors import Damaged
 from ...platforms import system
 from ..checksums import PAGE_SIZE, page_from_frame, write_checksum
 from ..files import Files, MainFile

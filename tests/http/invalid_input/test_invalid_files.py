@@ -11,7 +11,7 @@ from typing import NamedTuple
 import httpx
 import pytest
 
-from sharelite.errors import FileRejected
+from sharelite.common.errors import FileRejected
 from sharelite.transfer.transfer_worker import infer
 from tests.http.invalid_input.conftest import Target
 from tests.support.foreign_databases import create_database, rows

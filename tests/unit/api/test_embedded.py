@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from sharelite.app import Sharelite, create_app
-from sharelite.errors import CursorGone, NotFound, Unavailable
-from sharelite.model import Statement
-from sharelite.project.project_sql import StatementRejected
+from sharelite.common.errors import CursorGone, NotFound, Unavailable
+from sharelite.common.model import Statement
+from sharelite.project.sql.project_sql import StatementRejected
 from tests.support.write_pipelines import SCENE
 
 INSERT = "INSERT INTO note(id) VALUES (?)"

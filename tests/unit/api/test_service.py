@@ -7,17 +7,17 @@ from pathlib import Path
 
 import pytest
 
+from sharelite.access.auth import Identity
 from sharelite.app import Sharelite
-from sharelite.auth import Identity
-from sharelite.errors import Forbidden, NotFound
-from sharelite.model import Edit, Mutation, Statement
+from sharelite.common.errors import Forbidden, NotFound
+from sharelite.common.model import Edit, Mutation, Statement
 from sharelite.service.download_access import DownloadAccess, SignedAccess
 from sharelite.service.history_access import HistoryAccess
 from sharelite.service.permissions import ProjectAction
 from sharelite.service.project_access import ProjectAccess
 from sharelite.service.sql_access import SqlAccess
 from sharelite.sql.sql_requests import SqlRequest
-from sharelite.transfer.csv_import import CsvOptions
+from sharelite.transfer.csv.csv_import import CsvOptions
 from tests.unit.api.test_embedded import run
 
 Action = Callable[[ProjectAccess], Awaitable[object]]

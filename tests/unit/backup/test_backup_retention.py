@@ -25,13 +25,13 @@ from sharelite.backup.backup_retention import DAY, HOUR, expired_snapshots
 from sharelite.backup.garbage_collection import sweep, sweep_if_due
 from sharelite.backup.log_segments import LogRow, pack, segments_to_merge, unpack
 from sharelite.backup.restore_point import RestorePoint, records_up_to
+from sharelite.common.errors import Damaged
+from sharelite.common.model import EncodedCommit, MutationId, Outcome
 from sharelite.config import BackupPolicy, SnapshotPolicy
-from sharelite.errors import Damaged
-from sharelite.model import EncodedCommit, MutationId, Outcome
 from sharelite.storage.folder_store import FolderStore, open_backup
 from sharelite.storage.object_store import StoredObject
-from sharelite.sync import digests
-from sharelite.sync.log_entry import PART_BYTES, LogEntry, RecordedOutcome, decode, encode, join
+from sharelite.sync.log import digests
+from sharelite.sync.log.log_entry import PART_BYTES, LogEntry, RecordedOutcome, decode, encode, join
 from tests.support.backup_stores import wait_for_backup
 from tests.support.server_thread import ServerThread
 

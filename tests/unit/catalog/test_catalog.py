@@ -15,9 +15,9 @@ from hypothesis import strategies as st
 
 from sharelite.catalog.catalog import Catalog
 from sharelite.catalog.project_folders import RESTORE_FOLDER
-from sharelite.errors import AlreadyExists, NotFound, Rejected
-from sharelite.model import Edit, Mutation, Operation
-from sharelite.names import folded, valid_contract_name, valid_project_name
+from sharelite.common.errors import AlreadyExists, NotFound, Rejected
+from sharelite.common.model import Edit, Mutation, Operation
+from sharelite.common.names import folded, valid_contract_name, valid_project_name
 from sharelite.replication.single_server import SingleServer
 from sharelite.schema.contract import Contract
 from sharelite.storage.files import Files

@@ -12,8 +12,8 @@ import pytest
 from sharelite.catalog import log_follower
 from sharelite.catalog.catalog import Catalog
 from sharelite.catalog.log_follower import CommitFollower, LogCursor, LogFollower, Schedule
-from sharelite.errors import Unavailable
-from sharelite.model import Edit, EncodedCommit, Mutation
+from sharelite.common.errors import Unavailable
+from sharelite.common.model import Edit, EncodedCommit, Mutation
 from tests.support.write_pipelines import SCENE, put
 from tests.unit.catalog.test_catalog import run
 

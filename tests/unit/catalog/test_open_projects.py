@@ -18,9 +18,9 @@ import apsw
 import pytest
 
 from sharelite.catalog.catalog import Catalog
+from sharelite.common.errors import DiskFull, MutationOutcomeUnknown, NotFound, ShareliteError, Unavailable
+from sharelite.common.model import Edit, Mutation, MutationId, Outcome
 from sharelite.config import Limits
-from sharelite.errors import DiskFull, MutationOutcomeUnknown, NotFound, ShareliteError, Unavailable
-from sharelite.model import Edit, Mutation, MutationId, Outcome
 from sharelite.replication.single_server import SingleServer
 from sharelite.storage.files import Files
 from tests.support.faulty_disk import FaultyFiles, Steps

@@ -19,7 +19,7 @@ from sharelite.catalog.project_lifecycle import (
     RejectUse,
     TooManyOpen,
 )
-from sharelite.errors import NotFound, Unavailable
+from sharelite.common.errors import NotFound, Unavailable
 
 MAX_OPEN = 2
 IDLE = 60.0

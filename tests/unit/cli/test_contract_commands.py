@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from sharelite.cli.contract import contract
+from sharelite.cli.commands.contract import contract
 from tests.support.contract_files import CONTRACTS, bad, one_table
 from tests.support.server_thread import ServerThread
 

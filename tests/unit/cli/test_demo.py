@@ -10,11 +10,11 @@ from typing import TypeVar
 import pytest
 from click.testing import CliRunner
 
-from sharelite.api.http.static_pages import ClientNotBuilt
+from sharelite.api.http.routes.static_pages import ClientNotBuilt
 from sharelite.app import create_app
 from sharelite.catalog.catalog import Catalog
-from sharelite.cli import demo
-from sharelite.model import Edit, Mutation, Operation
+from sharelite.cli.commands import demo
+from sharelite.common.model import Edit, Mutation, Operation
 from sharelite.project.project import Project
 from tests.support.demo_data import demo_operations
 

@@ -15,9 +15,9 @@ from prompt_toolkit.input import create_pipe_input
 from prompt_toolkit.output import DummyOutput
 
 from sharelite.__main__ import sharelite
+from sharelite.cli.commands.sql import _run_interactive, split_input
 from sharelite.cli.remote_server import RemoteServer
 from sharelite.cli.shell import Shell, completions
-from sharelite.cli.sql import _run_interactive, split_input
 from tests.support.server_thread import ServerThread
 from tests.support.terminal import at_terminal
 from tests.support.write_pipelines import SCENE

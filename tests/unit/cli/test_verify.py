@@ -21,8 +21,8 @@ from starlette.types import Receive, Scope, Send
 
 from sharelite.__main__ import sharelite
 from sharelite.app import create_app
-from sharelite.cli.publish import write
-from sharelite.errors import Damaged, ShareliteError
+from sharelite.cli.commands.publish import write
+from sharelite.common.errors import Damaged, ShareliteError
 from sharelite.storage.checksums import VFS
 from sharelite.storage.directory_lock import DirectoryInUse
 from sharelite.storage.snapshots.manifest import CHUNK, SnapshotHash, decode

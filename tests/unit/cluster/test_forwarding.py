@@ -13,8 +13,8 @@ from sharelite.cluster import mutation_codec
 from sharelite.cluster.forwarding import Forwarding, SubmitMutation
 from sharelite.cluster.node_links import NodeLinks
 from sharelite.cluster.raft_port import RaftRole
-from sharelite.errors import BadRequest, MutationOutcomeUnknown, Quarantined
-from sharelite.model import Edit, Mutation, MutationId, Operation, Outcome
+from sharelite.common.errors import BadRequest, MutationOutcomeUnknown, Quarantined
+from sharelite.common.model import Edit, Mutation, MutationId, Operation, Outcome
 from tests.support.free_ports import free_port
 
 EDIT = Edit((Operation("s", "note", ("n",), {"text": "x"}),))

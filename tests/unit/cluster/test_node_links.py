@@ -17,8 +17,18 @@ from websockets.exceptions import ConnectionClosed
 from sharelite.cluster import mutation_codec, node_links
 from sharelite.cluster.node_links import MAX_FRAME, NodeLinks, RemoteError, Unreachable
 from sharelite.cluster.node_messages import NodeMessage
-from sharelite.errors import BadRequest, TooLarge, Unavailable
-from sharelite.model import Edit, Mutation, MutationId, Operation, Outcome, Rejection, Sql, Statement, ValidationError
+from sharelite.common.errors import BadRequest, TooLarge, Unavailable
+from sharelite.common.model import (
+    Edit,
+    Mutation,
+    MutationId,
+    Operation,
+    Outcome,
+    Rejection,
+    Sql,
+    Statement,
+    ValidationError,
+)
 from tests.support.free_ports import free_port
 
 KEY = bytes(32)

@@ -17,8 +17,8 @@ from sharelite.cluster.proposal_batch import (
 )
 from sharelite.cluster.raft_port import RECORD_LIMIT, Proposal
 from sharelite.cluster.record_payload import ProposedEntry, pack, unpack
-from sharelite.errors import Unavailable
-from sharelite.sync.log_entry import PART_BYTES
+from sharelite.common.errors import Unavailable
+from sharelite.sync.log.log_entry import PART_BYTES
 from tests.support.memory_cluster import MemoryPort
 
 

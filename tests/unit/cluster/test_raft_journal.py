@@ -20,7 +20,7 @@ from sharelite.cluster.raft.journal import (
     JournalSnapshot,
 )
 from sharelite.cluster.raft.journal_disk import SystemDisk
-from sharelite.errors import Damaged
+from sharelite.common.errors import Damaged
 from sharelite.platforms import unix
 from tests.support.memory_disk import MemoryDisk
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from sharelite.cluster.raft_port import RECORD_LIMIT, Member, MembershipRejected, RaftNotLeader, RaftRole
-from sharelite.errors import TooLarge
+from sharelite.common.errors import TooLarge
 from tests.support.memory_cluster import MemoryCluster
 
 

@@ -17,15 +17,15 @@ from msgspec import structs
 from sharelite.cluster import cluster_replicator as clusters
 from sharelite.cluster.cluster_replicator import ClusterReplicator
 from sharelite.cluster.single_node import SingleNode
-from sharelite.errors import DiskFull, MutationOutcomeUnknown, NotLeading, OutOfOrder
-from sharelite.model import Outcome
+from sharelite.common.errors import DiskFull, MutationOutcomeUnknown, NotLeading, OutOfOrder
+from sharelite.common.model import Outcome
 from sharelite.pipeline import replica_applier
 from sharelite.pipeline.write_pipeline import WritePipeline
 from sharelite.project.open_pipeline import commit_first_version, open_pipeline
 from sharelite.schema.contract import Contract
 from sharelite.storage.files import Files
 from sharelite.storage.project_databases import ProjectDatabases
-from sharelite.sync import log_entry as entries
+from sharelite.sync.log import log_entry as entries
 from tests.support.memory_cluster import MemoryCluster
 from tests.support.pipeline_internals import PipelineInternals
 from tests.support.waiting import wait_for

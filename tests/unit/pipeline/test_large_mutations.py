@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from sharelite.errors import Rejected
-from sharelite.model import Change, Operation, Value
-from sharelite.sync.commit_limits import check_commit_limits
+from sharelite.common.errors import Rejected
+from sharelite.common.model import Change, Operation, Value
+from sharelite.sync.mutations.commit_limits import check_commit_limits
 from tests.support.write_pipelines import Client, delete, insert, new_pipeline, update
 
 ROWS = 4_000

@@ -12,12 +12,12 @@ import apsw
 import pytest
 
 from sharelite.cluster.single_node import SingleNode
-from sharelite.model import Key, Mutation, Outcome, Row, Sql, Statement, ValidationError
+from sharelite.common.model import Key, Mutation, Outcome, Row, Sql, Statement, ValidationError
+from sharelite.common.sql_syntax import quoted
 from sharelite.pipeline.schema_change import SchemaChange
 from sharelite.pipeline.write_pipeline import WritePipeline
 from sharelite.project.open_pipeline import create_translation
-from sharelite.sql_syntax import quoted
-from sharelite.sync import change_capture
+from sharelite.sync.mutations import change_capture
 from tests.support.write_pipelines import databases, row_digest, run_batch
 
 TABLES = (

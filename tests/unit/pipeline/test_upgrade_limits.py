@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from sharelite.errors import Rejected
+from sharelite.common.errors import Rejected
 from sharelite.pipeline.schema_change import schema_change
 from sharelite.schema.contract import Contract
 from tests.support.write_pipelines import SCENE, Client, insert, new_pipeline

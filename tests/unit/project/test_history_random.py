@@ -14,13 +14,13 @@ import apsw
 import pytest
 from msgspec.structs import replace
 
-from sharelite.model import Change, Operation, Outcome
+from sharelite.common.model import Change, Operation, Outcome
+from sharelite.common.sql_syntax import quoted
 from sharelite.project.project import Project
 from sharelite.schema.contract import Contract
-from sharelite.schema.contract_upgrade import plan
-from sharelite.schema.table_ddl import create_steps
-from sharelite.sql_syntax import quoted
-from sharelite.sync.schema_steps import run_steps
+from sharelite.schema.evolution.contract_upgrade import plan
+from sharelite.schema.tables.table_ddl import create_steps
+from sharelite.sync.log.schema_steps import run_steps
 from sharelite.sync.stored_tables import read_tables
 from tests.support.contract_files import insert
 from tests.support.write_pipelines import SCENE, Client, delete, put

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from sharelite.errors import Damaged, Rejected, Unavailable
-from sharelite.project import past_snapshots
+from sharelite.common.errors import Damaged, Rejected, Unavailable
+from sharelite.project.snapshots import past_snapshots
 from tests.unit.storage.test_snapshots import hash_of, publishing_project
 
 

@@ -15,12 +15,12 @@ import apsw
 import pytest
 
 from sharelite.cluster.single_node import SingleNode
-from sharelite.errors import CursorGone, MutationOutcomeUnknown, Rejected, Unavailable
-from sharelite.model import Outcome, Statement
+from sharelite.common.errors import CursorGone, MutationOutcomeUnknown, Rejected, Unavailable
+from sharelite.common.model import Outcome, Statement
 from sharelite.pipeline.interfaces import Replicator
-from sharelite.project import project_sql
 from sharelite.project.no_replication import NoReplication
 from sharelite.project.project import Project
+from sharelite.project.sql import project_sql
 from sharelite.schema.contract import Contract
 from sharelite.schema.contract_inference import empty_contract
 from sharelite.sql import sql_requests

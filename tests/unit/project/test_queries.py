@@ -8,11 +8,11 @@ from pathlib import Path
 import apsw
 import pytest
 
-from sharelite.errors import Rejected
-from sharelite.project.queries import CANCEL_SECONDS, QueryProcesses
-from sharelite.project.query_process import Queries, Source
+from sharelite.common.errors import Rejected
+from sharelite.processes.worker_process import CANCEL, Request
+from sharelite.project.sql.queries import CANCEL_SECONDS, QueryProcesses
+from sharelite.project.sql.query_process import Queries, Source
 from sharelite.sql.statement_runner import StatementRunner
-from sharelite.worker_process import CANCEL, Request
 from tests.support.queries import process_id, stuck, stuck_once
 from tests.support.write_pipelines import new_pipeline
 

@@ -13,12 +13,12 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from sharelite.errors import Rejected
-from sharelite.model import Expectation, Outcome
+from sharelite.common.errors import Rejected
+from sharelite.common.model import Expectation, Outcome
 from sharelite.project.project import Project
-from sharelite.project.project_sql import StatementRejected
+from sharelite.project.sql.project_sql import StatementRejected
 from sharelite.schema.contract import Contract
-from sharelite.sync.row_history import row_commits
+from sharelite.sync.history.row_history import row_commits
 from tests.support.contract_files import database, rows
 from tests.support.write_pipelines import Client, put
 from tests.unit.project.test_project import open_project

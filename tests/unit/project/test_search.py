@@ -19,17 +19,17 @@ import apsw
 import pytest
 
 from sharelite.cluster.single_node import SingleNode
-from sharelite.errors import Rejected
-from sharelite.model import Key, Statement
-from sharelite.project import project_sql
+from sharelite.common.errors import Rejected
+from sharelite.common.model import Key, Statement
 from sharelite.project.no_replication import NoReplication
 from sharelite.project.open_pipeline import open_pipeline
 from sharelite.project.project import Project
-from sharelite.project.project_search import SearchQuery, find
+from sharelite.project.search.project_search import SearchQuery, find
+from sharelite.project.sql import project_sql
 from sharelite.schema.canonical_json import canonical
 from sharelite.schema.contract import Contract
-from sharelite.schema.tokenizer import BLOCK_BYTES, register_tokenizer
-from sharelite.sync.changed_rows import changed_keys
+from sharelite.schema.tables.tokenizer import BLOCK_BYTES, register_tokenizer
+from sharelite.sync.history.changed_rows import changed_keys
 from tests.support.in_process_workers import workers_on
 from tests.support.pipeline_internals import PipelineInternals
 from tests.support.write_pipelines import EPOCH, Client, databases, delete, new_pipeline, publisher, put
@@ -302,7 +302,7 @@ def test_a_long_text_is_indexed_in_blocks(tmp_path: Path, filler: str) -> None: 
 
 
 def test_defaults_cannot_fill_the_disk_with_indexes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # T940
-    monkeypatch.setattr("sharelite.project.search_file.SPARE_BYTES", 0)
+    monkeypatch.setattr("sharelite.project.search.search_file.SPARE_BYTES", 0)
 
     async def scenario() -> None:
         async with open_project(tmp_path, trees(rank={**TEXT, "default": "x" * 100_000})) as (project, ann):

@@ -13,11 +13,11 @@ from xml.etree import ElementTree
 import pytest
 from pycrdt import Doc, Map, Text, XmlElement, XmlFragment, XmlText
 
-from sharelite.errors import ContractInvalid
-from sharelite.project.shared_text import StoredText, TextUpdate, compacted_id
-from sharelite.project.shared_text_process import MAX_COMPACTED, compact
-from sharelite.project.text_diff import replacements
-from sharelite.project.yjs_update import MAX_DEPTH
+from sharelite.common.errors import ContractInvalid
+from sharelite.project.text.shared_text import StoredText, TextUpdate, compacted_id
+from sharelite.project.text.shared_text_process import MAX_COMPACTED, compact
+from sharelite.project.text.text_diff import replacements
+from sharelite.project.text.yjs_update import MAX_DEPTH
 from sharelite.schema.contract import Contract
 
 EMPTY = StoredText(None, "", False, ())

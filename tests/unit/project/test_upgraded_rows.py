@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from sharelite.errors import Rejected
+from sharelite.common.errors import Rejected
 from sharelite.schema.contract import Contract
 from sharelite.schema.contract_inference import empty_contract
-from sharelite.sync.function_transaction import Transaction
+from sharelite.sync.mutations.function_transaction import Transaction
 from sharelite.transfer.import_documents import read_rows
 from sharelite.transfer.new_keys import KeyFactory
 from tests.support.write_pipelines import Client, delete, insert, new_pipeline, put, rows, update

@@ -11,11 +11,11 @@ from typing import Any
 
 import apsw
 
-from sharelite.model import Mutation, MutationId, Statement
-from sharelite.project import project_sql
+from sharelite.common.model import Mutation, MutationId, Statement
+from sharelite.project.history.project_history import RollbackResult
 from sharelite.project.project import Project
-from sharelite.project.project_history import RollbackResult
-from sharelite.project.project_sql import StatementRejected
+from sharelite.project.sql import project_sql
+from sharelite.project.sql.project_sql import StatementRejected
 from sharelite.schema.contract import Contract
 from sharelite.sql.sql_requests import SqlRequest
 from tests.support.pipeline_internals import PipelineInternals

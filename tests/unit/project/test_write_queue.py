@@ -18,18 +18,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sharelite.budget import ByteBudget, Reservation
 from sharelite.cluster.single_node import SingleNode
-from sharelite.errors import Rejected, Unavailable
-from sharelite.model import Edit, Mutation, MutationId, Outcome
+from sharelite.common.errors import Rejected, Unavailable
+from sharelite.common.model import Edit, Mutation, MutationId, Outcome
 from sharelite.pipeline.project_files import CHECKPOINT_PAGES, OVERDUE_PAGES
 from sharelite.pipeline.schema_change import schema_change
+from sharelite.processes.budget import ByteBudget, Reservation
 from sharelite.project.no_replication import NoReplication
 from sharelite.project.project import Project
-from sharelite.project.worker_pool import Slots
+from sharelite.project.workers import Slots
 from sharelite.project.write_queue import WriteQueue
 from sharelite.schema.contract import Contract
-from sharelite.schema.contract_upgrade import plan
+from sharelite.schema.evolution.contract_upgrade import plan
 from sharelite.storage.checksums import VFS
 from sharelite.storage.files import Files
 from sharelite.storage.project_databases import ProjectDatabases
@@ -388,7 +388,7 @@ def test_a_reused_id_in_the_same_batch_is_rejected(tmp_path: Path) -> None:  # M
 def test_the_counter_of_a_client_survives_many_other_clients(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # M20
-    monkeypatch.setattr("sharelite.sync.mutation_ids.MAX_CLIENTS", 2)
+    monkeypatch.setattr("sharelite.sync.mutations.mutation_ids.MAX_CLIENTS", 2)
     pipeline = new_pipeline(tmp_path)
     ann, bob, eve = (Client(pipeline, name * 32) for name in "abe")
     for client in (ann, bob):

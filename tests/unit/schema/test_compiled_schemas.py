@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from sharelite.budget import SizedCache
-from sharelite.schema.json_schema import SchemaValidator
-from sharelite.schema.validation_limits import isolate_validation
+from sharelite.processes.budget import SizedCache
+from sharelite.schema.validation.json_schema import SchemaValidator
+from sharelite.schema.validation.validation_limits import isolate_validation
 
 
 def test_a_cache_drops_the_least_recently_used_values_beyond_its_size() -> None:
@@ -25,7 +25,7 @@ def test_a_cache_drops_the_least_recently_used_values_beyond_its_size() -> None:
 
 def test_a_schema_that_has_left_the_cache_still_validates(monkeypatch: pytest.MonkeyPatch) -> None:  # C940
     cache = SizedCache[Any](100_000)
-    monkeypatch.setattr("sharelite.schema.json_schema.COMPILED", cache)
+    monkeypatch.setattr("sharelite.schema.validation.json_schema.COMPILED", cache)
 
     validators = [SchemaValidator({"enum": list(range(start, start + 200))}, {}) for start in range(10)]
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from sharelite.errors import ContractInvalid
+from sharelite.common.errors import ContractInvalid
 from sharelite.schema.contract import Contract
 from sharelite.schema.contract_files import load, read
 from tests.support.contract_files import one_table

@@ -11,11 +11,11 @@ import jsonschema
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sharelite.model import Row
+from sharelite.common.model import Row
 from sharelite.schema.contract import Contract
-from sharelite.schema.contract_upgrade import Upgrade, plan
-from sharelite.schema.table_ddl import create_steps
-from sharelite.sync.schema_steps import run_steps
+from sharelite.schema.evolution.contract_upgrade import Upgrade, plan
+from sharelite.schema.tables.table_ddl import create_steps
+from sharelite.sync.log.schema_steps import run_steps
 from tests.support.contract_files import database, insert, rows
 from tests.support.contract_strategies import documents, rows_of
 

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from sharelite.errors import ContractInvalid
+from sharelite.common.errors import ContractInvalid
 from sharelite.schema.canonical_json import canonical
 from sharelite.schema.contract import Contract
 from sharelite.schema.contract_files import read

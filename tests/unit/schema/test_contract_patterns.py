@@ -9,11 +9,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sharelite.errors import Rejected
-from sharelite.schema.json_schema import SchemaValidator
-from sharelite.schema.pattern_matching import read_pattern
-from sharelite.schema.patterns import PatternRejected
-from sharelite.schema.validation_limits import limit_validation
+from sharelite.common.errors import Rejected
+from sharelite.schema.validation.json_schema import SchemaValidator
+from sharelite.schema.validation.pattern_matching import read_pattern
+from sharelite.schema.validation.patterns import PatternRejected
+from sharelite.schema.validation.validation_limits import limit_validation
 
 NOT_SUPPORTED = [
     "(?<=a)", "(?<!a)", "(a)\\1", "(?<n>a)\\k<n>", "a(?i)", "(?s).", "a**", "a+*", "^*", "(?=a)+", "a{2,1}", "a{,2}",

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from sharelite.errors import Rejected
-from sharelite.model import Row
+from sharelite.common.errors import Rejected
+from sharelite.common.model import Row
 from sharelite.schema.contract import Contract
 from sharelite.schema.contract_table import Table
 from tests.support.contract_files import contract, everything, one_table

@@ -7,11 +7,11 @@ from typing import Any
 import apsw
 import pytest
 
-from sharelite.errors import ContractInvalid
-from sharelite.model import Change
+from sharelite.common.errors import ContractInvalid
+from sharelite.common.model import Change
+from sharelite.common.sql_syntax import literal
 from sharelite.schema.contract import Contract
-from sharelite.schema.table_ddl import create_steps, singletons
-from sharelite.sql_syntax import literal
+from sharelite.schema.tables.table_ddl import create_steps, singletons
 from tests.support.contract_files import contract, database, everything, insert, one_table, rows
 
 

@@ -10,11 +10,11 @@ from typing import Any
 import apsw
 import pytest
 
-from sharelite.errors import Rejected
-from sharelite.model import Row
+from sharelite.common.errors import Rejected
+from sharelite.common.model import Row
+from sharelite.common.sql_syntax import quoted
 from sharelite.schema.contract_table import Table
-from sharelite.schema.row_trees import first_orders, flatten, nested_object
-from sharelite.sql_syntax import quoted
+from sharelite.schema.tables.row_trees import first_orders, flatten, nested_object
 from tests.support.contract_files import VECTORS, contract, database, everything, insert
 
 TREES: list[dict[str, Any]] = json.loads((VECTORS / "contract_trees.json").read_text())

@@ -9,11 +9,11 @@ from typing import Any
 import apsw
 import pytest
 
-from sharelite.model import Row
+from sharelite.common.model import Row
 from sharelite.project.contract_change import lost_values
 from sharelite.schema.contract import Contract
-from sharelite.schema.contract_upgrade import Upgrade, plan
-from sharelite.sync.schema_steps import rewrites_rows, run_steps
+from sharelite.schema.evolution.contract_upgrade import Upgrade, plan
+from sharelite.sync.log.schema_steps import rewrites_rows, run_steps
 from tests.support.contract_files import database, everything, insert, one_table, rows
 
 TXT = {"type": "string"}

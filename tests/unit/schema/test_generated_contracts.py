@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from sharelite.errors import ContractInvalid, Rejected
+from sharelite.common.errors import ContractInvalid, Rejected
 from sharelite.schema.contract import Contract
-from sharelite.schema.json_schema import SchemaValidator
-from sharelite.schema.row_trees import flatten
+from sharelite.schema.tables.row_trees import flatten
+from sharelite.schema.validation.json_schema import SchemaValidator
 from tests.support.contract_files import ROOT, one_table
 from tests.support.generated_models import samples
 

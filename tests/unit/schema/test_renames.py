@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from sharelite.errors import ContractInvalid, Rejected
-from sharelite.model import Edit, Expectation, Operation
+from sharelite.common.errors import ContractInvalid, Rejected
+from sharelite.common.model import Edit, Expectation, Operation
 from sharelite.schema.contract import Contract
-from sharelite.schema.contract_upgrade import plan
-from sharelite.schema.edit_translation import Translation
-from sharelite.schema.renames import match_names
-from sharelite.sync.schema_steps import run_steps
+from sharelite.schema.evolution.contract_upgrade import plan
+from sharelite.schema.evolution.edit_translation import Translation
+from sharelite.schema.evolution.renames import match_names
+from sharelite.sync.log.schema_steps import run_steps
 from tests.support.contract_files import database, insert, rows
 
 TXT = {"type": "string"}

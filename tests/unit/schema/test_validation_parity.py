@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from sharelite.schema.json_schema import SchemaValidator
-from sharelite.schema.pattern_matching import read_pattern
-from sharelite.schema.patterns import PatternRejected
+from sharelite.schema.validation.json_schema import SchemaValidator
+from sharelite.schema.validation.pattern_matching import read_pattern
+from sharelite.schema.validation.patterns import PatternRejected
 from tests.conftest import LONG
 
 SCRIPT = Path(__file__).with_name("validation.mjs")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import apsw
 import pytest
 
-from sharelite.errors import Rejected
+from sharelite.common.errors import Rejected
 from sharelite.sql.sql_guard import SqlGuard
 
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"

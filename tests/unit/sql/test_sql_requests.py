@@ -7,8 +7,8 @@ import time
 
 import pytest
 
-from sharelite.errors import BadRequest
-from sharelite.project import project_sql
+from sharelite.common.errors import BadRequest
+from sharelite.project.sql import project_sql
 from sharelite.sql import sql_requests
 from sharelite.sql.statement_kind import kind
 

@@ -14,12 +14,12 @@ from pathlib import Path
 import pytest
 
 from sharelite.platforms.unix import NICE
-from sharelite.project.snapshot_publisher import NotPublished
+from sharelite.processes.worker_process import CANCEL, Cancelled, Request
+from sharelite.project.snapshots.snapshot_publisher import NotPublished
 from sharelite.storage.files import Files
 from sharelite.storage.snapshots.chunk_process import ChunkBuilder
 from sharelite.storage.snapshots.chunk_worker import ChunkWorker
 from sharelite.storage.snapshots.chunking import ChunkTask
-from sharelite.worker_process import CANCEL, Cancelled, Request
 from tests.unit.storage.test_snapshots import PublishingProject, finish, hash_of, open_snapshot, publishing_project
 
 STRIDES = [3, pytest.param(1, marks=pytest.mark.long)]

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from sharelite.errors import Damaged
+from sharelite.common.errors import Damaged
 from sharelite.storage.files import Files
 from sharelite.storage.node_identity import identity
 

@@ -16,11 +16,11 @@ import apsw
 import pytest
 
 from sharelite.cluster.single_node import SingleNode
-from sharelite.errors import Unavailable
+from sharelite.common.errors import Unavailable
 from sharelite.pipeline.write_pipeline import WritePipeline
 from sharelite.platforms import system
 from sharelite.project.open_pipeline import create_translation
-from sharelite.project.snapshot_publisher import NotPublished, PinnedVersion, Publisher
+from sharelite.project.snapshots.snapshot_publisher import NotPublished, PinnedVersion, Publisher
 from sharelite.schema.contract import Contract
 from sharelite.storage.files import WRITEBACK_BYTES, Files
 from sharelite.storage.project_databases import ProjectDatabases
@@ -30,8 +30,8 @@ from sharelite.storage.snapshots.manifest import CHUNK, Snapshot
 from sharelite.storage.snapshots.page_diff import differing
 from sharelite.storage.snapshots.wal_overlay import WalOverlay
 from sharelite.sync import wire_format
-from sharelite.sync.apply_changes import DatabaseWriter, Mismatch, create_position_table
-from sharelite.sync.project_log import ProjectLog, published_snapshots
+from sharelite.sync.log.apply_changes import DatabaseWriter, Mismatch, create_position_table
+from sharelite.sync.log.project_log import ProjectLog, published_snapshots
 from tests.support.recording_disk import Disk, Step, files_after_power_loss, write_files
 from tests.support.write_pipelines import (
     EPOCH,

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from sharelite.budget import ByteBudget
+from sharelite.processes.budget import ByteBudget
 from sharelite.storage import temporary_files
 from tests.support.write_pipelines import Client, insert, new_pipeline
 

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from sharelite.errors import CursorGone
-from sharelite.model import EncodedCommit
+from sharelite.common.errors import CursorGone
+from sharelite.common.model import EncodedCommit
 from sharelite.pipeline.replica_applier import Delivered
-from sharelite.sync.changefeed import FRAME_BYTES, BehindTail, Changefeed, build_frame
+from sharelite.sync.sessions.changefeed import FRAME_BYTES, BehindTail, Changefeed, build_frame
 
 
 def commit(version: int, size: int = 0) -> EncodedCommit:

@@ -8,13 +8,20 @@ from typing import Any
 import pytest
 from msgspec import Raw
 
+from sharelite.common.errors import CursorGone, OutOfOrder, Unavailable
+from sharelite.common.model import EncodedCommit, MutationId, Outcome, Rejection
 from sharelite.config import Limits
-from sharelite.errors import CursorGone, OutOfOrder, Unavailable
-from sharelite.model import EncodedCommit, MutationId, Outcome, Rejection
-from sharelite.sync.changefeed import Changefeed
-from sharelite.sync.client_session import ClientSession
-from sharelite.sync.presence import MAX_DEPARTED, PresenceFeed
-from sharelite.sync.session_actions import AdmitMutation, Authenticate, CloseSession, Greeting, ReadLog, WakeSessions
+from sharelite.sync.sessions.changefeed import Changefeed
+from sharelite.sync.sessions.client_session import ClientSession
+from sharelite.sync.sessions.presence import MAX_DEPARTED, PresenceFeed
+from sharelite.sync.sessions.session_actions import (
+    AdmitMutation,
+    Authenticate,
+    CloseSession,
+    Greeting,
+    ReadLog,
+    WakeSessions,
+)
 
 ADA = "a" * 32
 BOB = "b" * 32

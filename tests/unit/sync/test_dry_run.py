@@ -12,16 +12,16 @@ import apsw
 import msgspec
 import pytest
 
-from sharelite.errors import Rejected, Unavailable
-from sharelite.model import Change, Expectation, FunctionCall, Mutation, Outcome, Sql, Statement, ValidationError
+from sharelite.common.errors import Rejected, Unavailable
+from sharelite.common.model import Change, Expectation, FunctionCall, Mutation, Outcome, Sql, Statement, ValidationError
 from sharelite.pipeline.schema_change import schema_change
 from sharelite.pipeline.write_pipeline import WritePipeline
 from sharelite.schema.contract import Contract
-from sharelite.schema.contract_upgrade import plan
-from sharelite.schema.renames import match_names
-from sharelite.schema.table_ddl import create_steps
-from sharelite.sync.function_transaction import Transaction
-from sharelite.sync.row_checks import RowChecks
+from sharelite.schema.evolution.contract_upgrade import plan
+from sharelite.schema.evolution.renames import match_names
+from sharelite.schema.tables.table_ddl import create_steps
+from sharelite.sync.mutations.function_transaction import Transaction
+from sharelite.sync.mutations.row_checks import RowChecks
 from tests.support.pipeline_internals import PipelineInternals
 from tests.support.write_pipelines import (
     SCENE,
@@ -533,7 +533,7 @@ def test_operations_on_one_row_keep_their_order_when_one_of_them_waits(ann: Clie
 def test_since_covers_a_limited_number_of_versions(
     ann: Client, pipeline: WritePipeline, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # M32
-    monkeypatch.setattr("sharelite.sync.recent_changes.MAX_VERSIONS", 5)
+    monkeypatch.setattr("sharelite.sync.mutations.recent_changes.MAX_VERSIONS", 5)
     start = pipeline.position.version
     for size in range(5):
         ann.do(update("note", "n1", size=size))

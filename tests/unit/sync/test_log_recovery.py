@@ -14,15 +14,15 @@ import pytest
 from msgspec import structs
 
 from sharelite.cluster.single_node import SingleNode
-from sharelite.errors import Damaged, OutOfOrder, Unavailable
-from sharelite.model import Outcome
+from sharelite.common.errors import Damaged, OutOfOrder, Unavailable
+from sharelite.common.model import Outcome
 from sharelite.pipeline.write_pipeline import WritePipeline
 from sharelite.storage.files import Files
 from sharelite.storage.project_databases import NEWEST, ProjectDatabases
 from sharelite.storage.wal_preallocation import MIN_LOG_BYTES
-from sharelite.sync import digests
-from sharelite.sync.log_entry import PART_BYTES, LogRecord, decode, encode, join
-from sharelite.sync.project_log import (
+from sharelite.sync.log import digests
+from sharelite.sync.log.log_entry import PART_BYTES, LogRecord, decode, encode, join
+from sharelite.sync.log.project_log import (
     FIND_CLIENT,
     LAST_ENTRY,
     LAST_VERSION,
@@ -244,13 +244,13 @@ def test_parts_out_of_order_are_rejected() -> None:  # L4
 
 
 def _entry_type() -> Any:
-    from sharelite.sync.log_entry import LogEntry
+    from sharelite.sync.log.log_entry import LogEntry
 
     return LogEntry
 
 
 def _commit(json: bytes) -> Any:
-    from sharelite.model import EncodedCommit
+    from sharelite.common.model import EncodedCommit
 
     return EncodedCommit(1, json)
 

@@ -13,17 +13,17 @@ from pycrdt import Doc, Text
 
 from sharelite.backup.log_segments import LogRow
 from sharelite.backup.restore_point import RestorePoint, records_up_to
-from sharelite.errors import Damaged
-from sharelite.model import Change, EncodedCommit, Mutation, Row
+from sharelite.common.errors import Damaged
+from sharelite.common.model import Change, EncodedCommit, Mutation, Row
 from sharelite.pipeline.log_rebuild import rebuild_log
-from sharelite.project.shared_text import TextId, compaction_edit, read_text
-from sharelite.project.shared_text_process import compact
+from sharelite.project.text.shared_text import TextId, compaction_edit, read_text
+from sharelite.project.text.shared_text_process import compact
 from sharelite.schema.contract import Contract
 from sharelite.sql.statement_runner import StatementRunner
 from sharelite.storage.files import Files
-from sharelite.sync.log_entry import PART_BYTES
-from sharelite.sync.project_log import ENTRIES_AFTER, EntryLost, ProjectLog, read_commits
-from sharelite.sync.version_diff import RowDiff
+from sharelite.sync.history.version_diff import RowDiff
+from sharelite.sync.log.log_entry import PART_BYTES
+from sharelite.sync.log.project_log import ENTRIES_AFTER, EntryLost, ProjectLog, read_commits
 from tests.support.write_pipelines import (
     EPOCH,
     PROJECT,

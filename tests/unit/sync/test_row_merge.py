@@ -9,12 +9,12 @@ from typing import Any
 import apsw
 import pytest
 
-from sharelite.model import Change, NameChanges
+from sharelite.common.model import Change, NameChanges
 from sharelite.schema.contract import Contract
-from sharelite.schema.contract_upgrade import earlier_tables
-from sharelite.sync.apply_changes import ChangeWriter
-from sharelite.sync.database_diff import StoredRows, changes_back_to
-from sharelite.sync.row_merge import MergeResult, Prefer, merge_changes
+from sharelite.schema.evolution.contract_upgrade import earlier_tables
+from sharelite.sync.history.database_diff import StoredRows, changes_back_to
+from sharelite.sync.history.row_merge import MergeResult, Prefer, merge_changes
+from sharelite.sync.log.apply_changes import ChangeWriter
 from tests.support.contract_files import database
 
 TEXT = {"type": "string"}

@@ -13,11 +13,11 @@ import apsw
 import pytest
 
 from sharelite.app import create_app
-from sharelite.errors import Rejected
-from sharelite.model import Outcome
+from sharelite.common.errors import Rejected
+from sharelite.common.model import Outcome
 from sharelite.sql.statement_runner import StatementRunner
-from sharelite.sync.function_transaction import Transaction
-from sharelite.sync.server_functions import Function, ServerFunction
+from sharelite.sync.mutations.function_transaction import Transaction
+from sharelite.sync.mutations.server_functions import Function, ServerFunction
 from tests.support.write_pipelines import Client, insert, new_pipeline, rows
 
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"

@@ -14,9 +14,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sharelite.errors import BadRequest, Rejected
-from sharelite.model import Change, Commit, Edit, MutationId
-from sharelite.sync.change_capture import ChangeCapture
+from sharelite.common.errors import BadRequest, Rejected
+from sharelite.common.model import Change, Commit, Edit, MutationId
+from sharelite.sync.mutations.change_capture import ChangeCapture
 from sharelite.sync.stored_tables import read_tables
 from sharelite.sync.wire_format import (
     MAX_OPERATIONS,

@@ -11,9 +11,10 @@ from typing import Any
 import apsw
 import pytest
 
-from sharelite.errors import FileRejected
+from sharelite.common.errors import FileRejected
 from sharelite.schema.contract import Contract
-from sharelite.sync import digests, stored_tables
+from sharelite.sync import stored_tables
+from sharelite.sync.log import digests
 from sharelite.transfer.import_database import ImportedDatabase, build, infer_file_contract
 from tests.support.foreign_databases import FILE_FORMATS, OVERFLOW_AND_FREE_PAGES, SAMPLE, create_database, rows
 from tests.support.server_process import ROOT

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from sharelite.catalog.catalog import Catalog
+from sharelite.common.errors import Unavailable
 from sharelite.config import Limits
-from sharelite.errors import Unavailable
 from sharelite.transfer.import_service import ImportService
 from tests.support.faulty_disk import FaultyFiles, Steps
 from tests.support.foreign_databases import SAMPLE, database_bytes

@@ -16,10 +16,11 @@ import apsw
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from sharelite.common.sql_syntax import quoted
 from sharelite.schema.contract import Contract
-from sharelite.sql_syntax import quoted
 from sharelite.sync import wire_format
-from sharelite.transfer import csv_format, json_tree
+from sharelite.transfer import json_tree
+from sharelite.transfer.csv import csv_format
 from sharelite.transfer.export_files import write
 from sharelite.transfer.import_database import build
 from sharelite.transfer.import_documents import DocumentRow, read_rows

@@ -14,8 +14,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from sharelite.schema.contract import Contract
-from sharelite.transfer import csv_format
-from sharelite.transfer.csv_numbers import DecimalMark
+from sharelite.transfer.csv import csv_format
+from sharelite.transfer.csv.csv_numbers import DecimalMark
 from sharelite.transfer.documents import InvalidDocument, as_utf8
 from sharelite.transfer.import_documents import read_rows
 from sharelite.transfer.new_keys import KeyFactory

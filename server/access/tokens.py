@@ -1,0 +1,281 @@
+"""Access tokens: verification, key files and signing (SPEC P).
+
+Tokens are JWTs. The server's key record determines the algorithm; `kid` only selects the record. Every defect of a
+token raises the same `Unauthenticated`, so that an attacker learns nothing.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import json
+import logging
+import time
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Annotated, Any
+from urllib.parse import urlsplit
+
+import httpx
+import jwt
+import msgspec
+from msgspec import Meta, Struct
+from starlette.requests import HTTPConnection
+
+from ..common.errors import ShareliteError, Unauthenticated
+from .auth import ANONYMOUS, LEEWAY_SECONDS, Identity, Role
+
+logger = logging.getLogger(__name__)
+MAX_TOKEN_LENGTH = 8 * 1024
+#: Minimum interval between downloads of a key set for an unknown `kid`.
+REFRESH_SECONDS = 60.0
+#: Key sets are reloaded after LIFETIME_SECONDS, so that revoked keys expire. If reloading fails, the old keys are
+#: trusted for MAX_KEY_AGE_SECONDS.
+LIFETIME_SECONDS = 600.0
+MAX_KEY_AGE_SECONDS = 3600.0
+#: Time limit of a download, and how long requests with a known key wait for it.
+DOWNLOAD_SECONDS = 10.0
+WAIT_SECONDS = 1.0
+#: Allowed algorithms for key sets. Symmetric ones are excluded, because their keys would be public.
+KEY_SET_ALGORITHMS = ("RS256", "ES256", "PS256", "EdDSA")
+#: All errors that parsing a token or a key set can raise.
+INVALID_TOKEN_ERRORS = (
+    jwt.PyJWTError, msgspec.ValidationError, ValueError, TypeError, KeyError, ArithmeticError, RecursionError, OSError,
+    httpx.HTTPError,
+)  # fmt: skip
+
+
+class KeysInvalid(ShareliteError):
+    """The key file is missing or invalid."""
+
+    code = "keys_invalid"
+
+    def __init__(self, path: Path, why: str) -> None:
+        self.path = path
+        self.why = why
+
+    def __str__(self) -> str:
+        return f"{self.path}: {self.why}"
+
+
+class Key(Struct, frozen=True):
+    """A verification key, bound to one algorithm. `signing` is set if this server can also create tokens with it."""
+
+    algorithm: str
+    verifying: Any
+    audience: str | None = None
+    issuer: str | None = None
+    signing: Any = None
+
+    def claims(self, token: str) -> dict[str, Any]:
+        """The claims of a token, after checking signature, expiry and audience. Raises jwt.PyJWTError."""
+        claims: dict[str, Any] = jwt.decode(
+            token,
+            self.verifying,
+            algorithms=[self.algorithm],
+            audience=self.audience,
+            issuer=self.issuer,
+            leeway=LEEWAY_SECONDS,
+            options={"require": ["exp", "sub"]},
+        )
+        return claims
+
+
+class KeySet:
+    """The keys of an identity provider, from a JWKS file or URL in the key file."""
+
+    def __init__(self, source: Path | str, algorithm: str, audience: str | None, issuer: str | None) -> None:
+        self._source = source
+        self._algorithm = algorithm
+        self._audience = audience
+        self._issuer = issuer
+        self._keys: dict[str, Key] = {}
+        #: The times of the last download attempt and of the last success.
+        self._requested_at = self._loaded_at = float("-inf")
+        self._download: asyncio.Task[None] | None = None
+
+    def has_key(self, kid: str) -> bool:
+        """Whether a key with this id can be used now."""
+        return kid in self._keys and time.monotonic() - self._loaded_at < MAX_KEY_AGE_SECONDS
+
+    async def key(self, kid: str) -> Key | None:
+        """The key with this id. Waits for a new key set if the key is unknown, and briefly if the key is old."""
+        now = time.monotonic()
+        if not self.has_key(kid) or now - self._loaded_at >= LIFETIME_SECONDS:
+            if now - self._requested_at >= REFRESH_SECONDS:
+                self._requested_at = now
+                # A task of its own: it continues if the client that caused it disconnects.
+                self._download = asyncio.create_task(self._renew())
+            if self._download is not None and not self._download.done():
+                await asyncio.wait([self._download], timeout=WAIT_SECONDS if self.has_key(kid) else None)
+        return self._keys[kid] if self.has_key(kid) else None
+
+    async def _renew(self) -> None:
+        started = self._requested_at
+        try:
+            async with asyncio.timeout(DOWNLOAD_SECONDS):
+                self._keys = dict(self._read(await self._load()))
+            self._loaded_at = started
+        except INVALID_TOKEN_ERRORS as problem:
+            logger.warning("cannot refresh a key set: %s", type(problem).__name__)
+
+    async def _load(self) -> Any:
+        if isinstance(self._source, Path):
+            return json.loads(self._source.read_text("utf-8"))
+        async with httpx.AsyncClient(timeout=None) as client:
+            return (await client.get(self._source)).raise_for_status().json()
+
+    def _read(self, document: Any) -> Iterable[tuple[str, Key]]:
+        for entry in document["keys"]:
+            is_usable = entry.get("use", "sig") == "sig" and entry.get("alg", self._algorithm) == self._algorithm
+            if is_usable and isinstance(entry.get("kid"), str):
+                key = jwt.PyJWK(entry, self._algorithm).key
+                yield entry["kid"], Key(self._algorithm, key, self._audience, self._issuer)
+
+
+class Keyring:
+    """All keys of a server. Call it to authenticate a request."""
+
+    def __init__(self, keys: Mapping[str, Key], sets: tuple[KeySet, ...] = ()) -> None:
+        self.keys = keys
+        self._sets = sets
+
+    async def __call__(self, token: str | None, connection: HTTPConnection | None = None) -> Identity | None:
+        return None if token is None else await self.identify(token)
+
+    async def identify(self, token: str) -> Identity:
+        """The identity in a token. Raises Unauthenticated for any defect."""
+        try:
+            header = _header(token)
+            key = await self._key(header.get("kid"))
+            if key is None or header.get("alg") != key.algorithm:
+                raise Unauthenticated
+            claims = key.claims(token)
+            _json_object(token.split(".")[1])
+            return _identity(claims)
+        except INVALID_TOKEN_ERRORS as problem:
+            # The exception's message may quote the token, so only its name is kept.
+            raise Unauthenticated from RuntimeError(type(problem).__name__)
+
+    async def _key(self, kid: Any) -> Key | None:
+        if kid is None:
+            return next(iter(self.keys.values())) if len(self.keys) == 1 and not self._sets else None
+        if not isinstance(kid, str):
+            return None
+        if kid in self.keys:
+            return self.keys[kid]
+        # Do not wait for other providers if one is known to have the key.
+        for each in sorted(self._sets, key=lambda each: not each.has_key(kid)):
+            if key := await each.key(kid):
+                return key
+        return None
+
+
+def _header(token: str) -> dict[str, Any]:
+    """The header of a token, which must be short and must not contain keys of its own."""
+    if len(token) > MAX_TOKEN_LENGTH or token.count(".") != 2:
+        raise ValueError("not a token")
+    header = _json_object(token.split(".")[0])
+    if not header.keys() <= {"alg", "typ", "kid", "cty"}:
+        raise ValueError("unsupported header")
+    return header
+
+
+def _json_object(segment: str) -> dict[str, Any]:
+    """Decode a segment as a JSON object without duplicate members, which other parsers may interpret differently."""
+
+    def reject_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+        if len(dict(pairs)) != len(pairs):
+            raise ValueError("duplicate member")
+        return dict(pairs)
+
+    value = json.loads(
+        base64.urlsafe_b64decode(segment + "=" * (-len(segment) % 4)), object_pairs_hook=reject_duplicates
+    )
+    if not isinstance(value, dict):
+        raise ValueError("not an object")
+    return value
+
+
+class Claims(Struct):
+    """The claims that Sharelite uses. Others are ignored."""
+
+    sub: Annotated[str, Meta(min_length=1, max_length=128)]
+    exp: float
+    projects: dict[str, Role]
+    edits: dict[str, list[str]] = {}
+
+
+def _identity(claims: Mapping[str, Any]) -> Identity:
+    if claims.get("projects") is None and "project" in claims:  # short for one entry
+        claims = {**claims, "projects": {claims["project"]: claims.get("role", "reader")}}
+    found = msgspec.convert(claims, Claims)
+    if not found.sub.isprintable() or found.sub == ANONYMOUS:
+        raise ValueError("sub")
+    edits = tuple([(pattern, tuple(paths)) for pattern, paths in found.edits.items()])
+    return Identity(found.sub, tuple(found.projects.items()), found.exp, edits)
+
+
+def load_keys(path: Path) -> Keyring:
+    """Read a key file (`sharelite token --help` shows an example). Raises KeysInvalid."""
+    try:
+        document = json.loads(path.read_text("utf-8"))
+        entries = document["keys"]
+        keys = {str(entry["kid"]): _parse_key(entry, document) for entry in entries if "jwks" not in entry}
+        sets = tuple(_parse_key_set(entry, document, path.parent) for entry in entries if "jwks" in entry)
+    except FileNotFoundError:
+        raise KeysInvalid(path, "file not found; create it with `sharelite token --create` (see its --help)") from None
+    except OSError as problem:
+        raise KeysInvalid(path, problem.strerror or "cannot be read") from None
+    except KeyError as problem:
+        raise KeysInvalid(path, f"{problem.args[0]!r} is missing; `sharelite token --help` shows a key file") from None
+    except (json.JSONDecodeError, UnicodeDecodeError) as problem:
+        raise KeysInvalid(path, f"not valid JSON ({problem}); `sharelite token --help` shows a key file") from None
+    except (ValueError, TypeError, AttributeError, jwt.PyJWTError) as problem:
+        raise KeysInvalid(path, str(problem)) from None
+    if len(keys) + len(sets) != len(entries) or not entries:
+        raise KeysInvalid(path, "expected at least one key, and a different `kid` for each")
+    return Keyring(keys, sets)
+
+
+def _parse_key(entry: Mapping[str, Any], document: Mapping[str, Any]) -> Key:
+    algorithm = entry["alg"]
+    audience, issuer = _audience_and_issuer(entry, document)
+    if algorithm == "HS256":
+        secret = base64.urlsafe_b64decode(entry["secret"] + "=" * (-len(entry["secret"]) % 4))
+        if len(secret) < 32:
+            raise ValueError(f"kid {entry['kid']!r}: the secret must have at least 32 bytes")
+        return Key(algorithm, secret, audience, issuer, secret)
+    if algorithm != "EdDSA":
+        raise ValueError(f"kid {entry['kid']!r}: alg must be HS256 or EdDSA, not {algorithm!r}")
+    prepare = jwt.get_algorithm_by_name("EdDSA").prepare_key
+    signing = prepare(entry["private"]) if "private" in entry else None
+    verifying = signing.public_key() if signing is not None else prepare(entry["public"])
+    return Key(algorithm, verifying, audience, issuer, signing)
+
+
+def _parse_key_set(entry: Mapping[str, Any], document: Mapping[str, Any], folder: Path) -> KeySet:
+    source = entry["jwks"]
+    algorithm = entry["alg"]
+    if algorithm not in KEY_SET_ALGORITHMS:
+        raise ValueError(f"jwks {source}: alg must be one of {', '.join(KEY_SET_ALGORITHMS)}, not {algorithm!r}")
+    address = urlsplit(source)
+    if address.scheme == "http" and address.hostname not in ("127.0.0.1", "localhost"):
+        raise ValueError(f"jwks {source}: the URL must start with https://")
+    location = source if address.scheme in ("http", "https") else folder / source
+    return KeySet(location, algorithm, *_audience_and_issuer(entry, document))
+
+
+def _audience_and_issuer(entry: Mapping[str, Any], document: Mapping[str, Any]) -> tuple[str | None, str | None]:
+    return entry.get("audience", document.get("audience")), entry.get("issuer", document.get("issuer"))
+
+
+def issue(key: Key, kid: str, user: str, projects: Mapping[str, Role], seconds: int, edits: Sequence[str] = ()) -> str:
+    """Create a token that is valid for `seconds` from now. `edits`: what the user may edit as a reader. The key must be
+    able to sign."""
+    now = int(time.time())
+    claims: dict[str, Any] = {"sub": user, "iat": now, "exp": now + seconds, "projects": dict(projects)}
+    if edits:
+        claims["edits"] = {project: list(edits) for project in projects}
+    claims |= {name: value for name, value in (("aud", key.audience), ("iss", key.issuer)) if value is not None}
+    return jwt.encode(claims, key.signing, algorithm=key.algorithm, headers={"kid": kid})

@@ -1,0 +1,49 @@
+"""The state of backups, and restoring projects from them."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from ....backup.restore_point import RestorePoint
+from ....common.errors import BadRequest
+from ....service.operator_access import BackupStatus, RestoredProject
+from ....service.permissions import ServerAction
+from ..api_route import RouteCall, RouteList
+from ..request_body import NonNegative, Version
+
+routes = RouteList()
+
+
+class RestoreBody(Struct, forbid_unknown_fields=True):
+    """`project`: id or name in the backup; `at`: milliseconds since 1970. `replace` restores in place; otherwise a new
+    project is created, which needs another `name` if its own is taken."""
+
+    project: str
+    version: Version | None = None
+    at: NonNegative | None = None
+    name: str | None = None
+    replace: bool = False
+
+
+@routes.get("/v1/backup", ServerAction.MANAGE_BACKUP)
+async def get_backup(call: RouteCall) -> BackupStatus:
+    """Get the state of the backup for each project, and current problems."""
+    return call.operator.backup_status()
+
+
+@routes.post("/v1/backup/restore", ServerAction.MANAGE_BACKUP)
+async def restore(call: RouteCall, body: RestoreBody) -> RestoredProject:
+    """Restore a project from the backup, as a new one or in place.
+
+    The restore continues if you disconnect.
+    """
+    if body.version is not None and body.at is not None:
+        raise BadRequest("give either `version` or `at`, not both")
+    if body.replace and body.name is not None:
+        raise BadRequest("a replaced project keeps its name: omit `name`")
+    point = RestorePoint(body.version, body.at)
+    if body.replace:
+        return await call.operator.restore_in_place(body.project, point)
+    restored = await call.operator.restore_as_new(body.project, point, body.name)
+    call.created(f"/v1/projects/{restored.id}")
+    return restored

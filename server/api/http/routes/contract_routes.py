@@ -1,0 +1,89 @@
+"""Named contracts: list and read them, and push new versions to the projects that use them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from msgspec import Struct
+from msgspec.structs import asdict
+
+from ....catalog.catalog_records import ContractRecord
+from ....common.model import ValidationError
+from ....service.permissions import ServerAction
+from ..api_route import RouteCall, RouteList
+from ..request_body import VersionQuery
+
+routes = RouteList()
+
+
+class ContractInfo(Struct):
+    """A version of a contract."""
+
+    name: str
+    version: int
+    hash: str
+    created: int
+    by: str
+
+    @staticmethod
+    def of(record: ContractRecord) -> ContractInfo:
+        return ContractInfo(record.name, record.version, record.hash, record.created, record.by)
+
+
+class ContractList(Struct):
+    contracts: list[ContractInfo]
+
+
+class ContractPush(Struct):
+    """A dry run only reports what would be done. `lose_data`: also upgrade projects in which values would be lost."""
+
+    dry_run: bool = False
+    lose_data: bool = False
+
+
+class PushedProject(Struct):
+    """A project that uses the contract. It follows if there are no `losses` (or with `lose_data`) and no `problem`.
+
+    `summary`: what changes, empty if it has this contract already; `steps`: the SQL statements for that; `losses`: how
+    many values of which properties would be lost; `lost`: the first 20 of each property; `problem`: why it cannot
+    follow; `errors`: the invalid values.
+    """
+
+    id: str
+    name: str
+    version: int
+    summary: tuple[str, ...]
+    steps: tuple[str, ...]
+    losses: tuple[str, ...]
+    lost: tuple[ValidationError, ...]
+    problem: str | None
+    errors: tuple[ValidationError, ...]
+
+
+class PushedContract(ContractInfo):
+    projects: list[PushedProject]
+
+
+@routes.get("/v1/contracts", ServerAction.READ_CONTRACTS)
+async def list_contracts(call: RouteCall) -> ContractList:
+    """List the newest version of each contract that you can read."""
+    return ContractList([ContractInfo.of(record) for record in call.catalog.contracts()])
+
+
+@routes.get("/v1/contracts/{name}", ServerAction.READ_CONTRACTS)
+async def get_contract(call: RouteCall, query: VersionQuery) -> ContractRecord:
+    """Get a contract with its document."""
+    return call.catalog.contract(call.request.path_params["name"], query.version)
+
+
+@routes.put("/v1/contracts/{name}", ServerAction.MANAGE_CONTRACTS)
+async def put_contract(call: RouteCall, body: dict[str, Any], query: ContractPush) -> PushedContract:
+    """Store a document as the next version of a contract, and upgrade the projects that use it.
+
+    The status is 200 if it is the current version already, otherwise 201.
+    """
+    name = call.request.path_params["name"]
+    stored = await call.catalog.push_contract(name, body, dry_run=query.dry_run, lose_data=query.lose_data)
+    call.status = 201 if stored.is_new else 200
+    projects = [PushedProject(each.record.id, each.record.name, **asdict(each.report)) for each in stored.upgrades]
+    return PushedContract(**asdict(ContractInfo.of(stored.record)), projects=projects)

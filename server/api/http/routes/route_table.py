@@ -1,0 +1,97 @@
+"""All routes of the server. /openapi.json is generated from those of the API; `api_route.py` shows how."""
+
+from __future__ import annotations
+
+from functools import cache
+
+import msgspec
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import BaseRoute, Mount, Route, WebSocketRoute
+from starlette.websockets import WebSocket
+
+from ....sync.sessions.session_actions import TRY_LATER
+from ..api_route import PROJECT
+from ..backend import Backend
+from ..openapi import document
+from . import (
+    backup_routes,
+    cluster_routes,
+    commit_routes,
+    contract_routes,
+    export_routes,
+    history_routes,
+    import_routes,
+    project_routes,
+    search_routes,
+    snapshot_routes,
+    sql_routes,
+    static_pages,
+)
+
+MODULES = (
+    project_routes,
+    commit_routes,
+    sql_routes,
+    snapshot_routes,
+    export_routes,
+    search_routes,
+    history_routes,
+    import_routes,
+    contract_routes,
+    backup_routes,
+    cluster_routes,
+)
+#: Routes are matched in order, so the most frequent ones are first, beginning with the cheapest.
+FREQUENT = (snapshot_routes.get_snapshot_file, commit_routes.push_mutation, sql_routes.run)
+
+
+def all_routes() -> list[BaseRoute]:
+    api = [route for module in MODULES for route in module.routes]
+    frequent = [route for handler in FREQUENT for route in api if route.handler is handler]
+    return [
+        *frequent,
+        *[route for route in api if route.handler not in FREQUENT],
+        WebSocketRoute(PROJECT + "/sql", _sql),
+        WebSocketRoute(PROJECT + "/live", _live),
+        Route("/", static_pages.console, methods=["GET"]),
+        Route("/healthz", static_pages.healthz, methods=["GET"]),
+        Route("/readyz", static_pages.readyz, methods=["GET"]),
+        Route("/metrics", static_pages.metrics, methods=["GET"]),
+        Route("/openapi.json", _openapi, methods=["GET"]),
+        Mount("/console", static_pages.BuiltFiles("console", "the console")),
+        Mount("/client", static_pages.BuiltFiles("client", "the browser client")),
+        Mount("/demo", static_pages.BuiltFiles("demo", "the demo", html=True)),
+        Mount("/docs", static_pages.BuiltFiles("docs", "the documentation", html=True)),
+    ]
+
+
+@cache
+def _openapi_json() -> bytes:
+    return msgspec.json.encode(document(all_routes()))
+
+
+async def _openapi(request: Request) -> Response:
+    return Response(_openapi_json(), media_type="application/json")
+
+
+async def _live(websocket: WebSocket) -> None:
+    if server := await _running_backend(websocket):
+        await server.sockets.live(websocket)
+
+
+async def _sql(websocket: WebSocket) -> None:
+    if server := await _running_backend(websocket):
+        await server.sql_sockets.serve(websocket)
+
+
+async def _running_backend(websocket: WebSocket) -> Backend | None:
+    """The running server, once it is the project's turn. While it starts or stops, the websocket is closed and None
+    returned."""
+    server: Backend | None = websocket.app.state.backend
+    if server is not None:
+        await server.catalog.scheduler.wait_for_turn(websocket.path_params["project"])
+        if not server.services.stopping:
+            return server
+    await websocket.close(TRY_LATER)
+    return None

@@ -1,0 +1,330 @@
+"""Snapshots: immutable database files, served completely or as byte ranges.
+
+`SnapshotResponse` reads cached data directly on the event loop and uses a thread only for disk
+reads. Starlette's FileResponse uses a thread for every piece, which limited it to 1,000 requests/s (measured).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import logging
+import re
+import time
+from collections.abc import Iterator
+from functools import partial
+from itertools import islice
+from typing import Annotated
+from urllib.parse import quote
+
+from msgspec import Meta, Struct, convert, field
+from starlette.datastructures import Headers
+from starlette.responses import Response
+from starlette.types import Receive, Scope, Send
+
+from ....common.errors import BadRequest, Damaged, NotFound
+from ....service.download_access import SignedAccess, SnapshotGone
+from ....service.permissions import ProjectAction
+from ....storage.snapshots.byte_ranges import COMPRESSED, RangeResponse, evaluate, range_headers
+from ....storage.snapshots.chunk_store import ChunkStore
+from ....storage.snapshots.manifest import CHUNK, Snapshot
+from ....storage.snapshots.snapshot_store import Snapshots
+from .. import error_responses
+from ..api_route import PROJECT, ProjectCall, RouteList
+from ..gzip_encoding import ChunkCompressor, CompressedBody, accepts_gzip
+from ..request_body import VersionQuery
+
+logger = logging.getLogger(__name__)
+FILE = re.compile(r"([0-9]{1,19})-([0-9a-f]{64})\.db\Z")
+#: The same identifier in a query.
+SNAPSHOT = re.compile(r"([0-9]{1,19})-([0-9a-f]{64})", re.ASCII)
+DATABASE = "application/vnd.sqlite3"
+MEDIA_TYPE = DATABASE.encode()
+#: Proxies that compress everything (nginx with `gzip_types *`) skip responses with an explicit encoding.
+IDENTITY_ENCODING = (b"content-encoding", b"identity")
+MAX_AGE = 31_536_000
+#: Chunks that are read together if they are not cached.
+READ_AHEAD_CHUNKS = 8
+#: Pieces that are sent before other connections get a turn. A fast client never makes us wait.
+PIECES_PER_YIELD = 4
+#: Clients that take longer than this to read a piece are disconnected.
+PIECE_SECONDS = 60.0
+routes = RouteList()
+
+
+class SnapshotInfo(Struct):
+    """`seq`: the last log entry that the snapshot contains; `url`: for a private project signed, with an expiry;
+    `hash`: SHA-256 of the SHA-256 hashes of its 64 KiB chunks."""
+
+    project: str
+    epoch: str
+    version: int
+    seq: int
+    url: str
+    size: int
+    page_size: int
+    hash: str
+
+
+class ListedSnapshot(Struct):
+    version: int
+    hash: str
+
+
+class SnapshotList(Struct):
+    snapshots: list[ListedSnapshot]
+
+
+class SnapshotQuery(VersionQuery):
+    """Without `version`: the newest snapshot. With `hash` too: exactly that snapshot, to renew its URL."""
+
+    hash: Annotated[str, Meta(pattern="^[0-9a-f]{64}$")] | None = None
+
+
+class PagesQuery(Struct):
+    """Two snapshots as VERSION-HASH, as in their URLs. A version can have another snapshot after an old copy of the
+    data directory was restored."""
+
+    start: str = field(name="from")
+    end: str = field(name="to")
+
+
+class ChangedPages(Struct):
+    """Page numbers start at 1."""
+
+    start: int = field(name="from")
+    end: int = field(name="to")
+    pages: list[int]
+
+
+@routes.get("/v1/snapshots/{project}/{file}", ProjectAction.READ_SNAPSHOT)
+async def get_snapshot_file(call: ProjectCall) -> Annotated[Response, DATABASE]:
+    """Download a snapshot or a byte range of it.
+
+    The content of a URL never changes. If the snapshot has been deleted, the 410 response names the newest one,
+    except for signed URLs.
+    """
+    scope = call.request.scope
+    downloads = call.downloads
+    file = scope["path_params"]["file"]
+    match = FILE.match(file)
+    if match is None:
+        raise NotFound("snapshot", file[:100])
+    version = int(match[1])
+    hash = match[2]
+    store = downloads.store(ProjectAction.READ_SNAPSHOT)
+    try:
+        snapshot = store.cached(version, hash) or await downloads.fetch(version, hash, partial(_requested_bytes, scope))
+    except SnapshotGone as gone:
+        successor = None if gone.successor is None else downloads.describe(gone.successor, call.root)
+        return error_responses.response(gone, snapshot=successor)
+    if isinstance(call.project, SignedAccess):
+        caching = f"public, max-age={max(0, int(call.project.expires - time.time()))}"
+    else:
+        caching = f"{'public' if downloads.is_public else 'private'}, max-age={MAX_AGE}"
+    headers = [(b"cache-control", f"{caching}, immutable, no-transform".encode())]
+    return SnapshotResponse(store, downloads.chunks, snapshot, headers)
+
+
+@routes.get(PROJECT + "/db", ProjectAction.DOWNLOAD)
+async def get_database(call: ProjectCall, query: VersionQuery) -> Annotated[Response, DATABASE]:
+    """Download the database of a project, or a byte range of it.
+
+    The response header Sharelite-Version is the cursor at which the changefeed continues. Sharelite-Rights contains
+    your rights as in `welcome`.
+    """
+    downloads = call.downloads
+    snapshot = await downloads.database(query.version)
+    manifest = snapshot.manifest
+    role, edits = call.project.require(ProjectAction.DOWNLOAD)
+    record = call.project.record
+    headers = [
+        (b"cache-control", b"no-cache, no-transform" if record.public else b"private, no-cache, no-transform"),
+        (b"sharelite-version", str(manifest.version).encode()),
+        (b"sharelite-epoch", manifest.epoch.encode()),
+        (b"sharelite-rights", json.dumps({"user": call.identity.user, "role": role, "edits": edits}).encode()),
+        (b"content-disposition", f"attachment; filename*=UTF-8''{quote(record.name, safe='')}.db".encode()),
+    ]
+    return SnapshotResponse(downloads.store(), downloads.chunks, snapshot, headers, call.server.compressor)
+
+
+@routes.get(PROJECT + "/snapshot", ProjectAction.DOWNLOAD)
+async def get_snapshot(call: ProjectCall, query: SnapshotQuery) -> SnapshotInfo:
+    """Get the URL of the newest snapshot, or of that of an earlier version.
+
+    A missing snapshot is created, unless you name its hash.
+    """
+    downloads = call.downloads
+    if query.hash is not None:
+        if query.version is None:
+            raise BadRequest("hash: also give the version of the snapshot")
+        snapshot = await downloads.existing(query.version, query.hash)
+    elif query.version is not None:
+        snapshot = await downloads.publish(query.version)
+    else:
+        snapshot = await downloads.newest() or await downloads.publish(None)
+    return convert(downloads.describe(snapshot, call.root), SnapshotInfo)
+
+
+@routes.get(PROJECT + "/snapshots", ProjectAction.DOWNLOAD)
+async def list_snapshots(call: ProjectCall) -> SnapshotList:
+    """List the published snapshots that this node stores, newest first."""
+    names = await asyncio.to_thread(call.downloads.store().names)
+    return SnapshotList([ListedSnapshot(name.version, name.hash) for name in reversed(names)])
+
+
+@routes.get(PROJECT + "/pages", ProjectAction.DOWNLOAD)
+async def list_changed_pages(call: ProjectCall, query: PagesQuery) -> ChangedPages:
+    """List the numbers of database pages that may differ between two snapshots."""
+    start = _version_and_hash(query.start)
+    end = _version_and_hash(query.end)
+    return ChangedPages(start[0], end[0], await call.downloads.changed_pages(start, end))
+
+
+def _version_and_hash(name: str) -> tuple[int, str]:
+    """Raises BadRequest."""
+    match = SNAPSHOT.fullmatch(name)
+    if match is None:
+        raise BadRequest("from, to: expected snapshots as VERSION-HASH, as in their URLs")
+    return int(match[1]), match[2]
+
+
+def _evaluate(scope: Scope, snapshot: Snapshot) -> RangeResponse:
+    return evaluate(scope["method"], range_headers(scope["headers"]), snapshot.hash, snapshot.manifest.size)
+
+
+def _requested_bytes(scope: Scope, snapshot: Snapshot) -> tuple[int, int] | None:
+    response = _evaluate(scope, snapshot)
+    return (response.start, response.end) if scope["method"] != "HEAD" and response.status in (200, 206) else None
+
+
+class SnapshotResponse(Response):
+    """The response to a GET or HEAD request for a snapshot, with preconditions and ranges. `compressor`: compress the
+    whole snapshot for clients that accept it."""
+
+    def __init__(
+        self,
+        snapshots: Snapshots,
+        chunks: ChunkStore,
+        snapshot: Snapshot,
+        headers: list[tuple[bytes, bytes]],
+        compressor: ChunkCompressor | None = None,
+    ) -> None:
+        self.raw_headers = headers
+        self._snapshots = snapshots
+        self._chunks = chunks
+        self._snapshot = snapshot
+        self._compressor = compressor
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        snapshots = self._snapshots
+        snapshot = self._snapshot
+        compressor = self._compressor
+        size = snapshot.manifest.size
+        response = _evaluate(scope, snapshot)
+        headers = [(b"etag", f'"{snapshot.hash}"'.encode()), (b"accept-ranges", b"bytes"), *self.raw_headers]
+        if response.status in (412, 416):
+            await _range_error(response, size, snapshot)(scope, receive, send)
+            return
+        is_compressed = compressor is not None and response.status == 200 and accepts_gzip(Headers(scope=scope))
+        if is_compressed:
+            headers[0] = (b"etag", f'"{snapshot.hash}{COMPRESSED}"'.encode())
+            headers += [(b"content-type", MEDIA_TYPE), (b"content-encoding", b"gzip"), (b"vary", b"Accept-Encoding")]
+        elif response.status != 304:
+            headers += [(b"content-type", MEDIA_TYPE), (b"content-length", str(response.end - response.start).encode())]
+            headers.append(IDENTITY_ENCODING)
+        if response.status == 206:
+            headers.append((b"content-range", f"bytes {response.start}-{response.end - 1}/{size}".encode()))
+        bodiless = response.status == 304 or scope["method"] == "HEAD"
+        try:
+            with snapshots.reading(snapshot):
+                plain = SnapshotBody(self._chunks, snapshot, response)
+                pieces = CompressedBody(plain, compressor) if compressor is not None and is_compressed else plain
+                first = b"" if bodiless else await pieces.next()
+                await send({"type": "http.response.start", "status": response.status, "headers": headers})
+                if bodiless or not pieces.more:
+                    await send({"type": "http.response.body", "body": first})
+                else:
+                    await _send_all(pieces, first, receive, send)
+        except Damaged as problem:
+            snapshots.report_damage(problem)
+            logger.error("%s", problem)
+            await asyncio.to_thread(snapshots.retire_damaged, snapshot, problem)
+            raise
+
+
+async def _send_all(pieces: SnapshotBody | CompressedBody, piece: bytes, receive: Receive, send: Send) -> None:
+    """Send all pieces at the client's pace. Raises TimeoutError if the client does not read."""
+    disconnected = asyncio.ensure_future(wait_for_disconnect(receive))
+    try:
+        number = 0
+        while not disconnected.done():
+            number += 1
+            async with asyncio.timeout(PIECE_SECONDS):
+                await send({"type": "http.response.body", "body": piece, "more_body": pieces.more})
+            if not pieces.more:
+                return
+            if number % PIECES_PER_YIELD == 0:
+                await asyncio.sleep(0)
+            piece = await pieces.next()
+    finally:
+        disconnected.cancel()
+
+
+async def wait_for_disconnect(receive: Receive) -> None:
+    """Returns when the client has disconnected."""
+    while (await receive())["type"] != "http.disconnect":
+        pass
+
+
+class SnapshotBody:
+    """The bytes of a response, one chunk at a time."""
+
+    def __init__(self, chunks: ChunkStore, snapshot: Snapshot, response: RangeResponse) -> None:
+        self._chunks = chunks
+        self._manifest = snapshot.manifest
+        self._position = response.start
+        self._end = response.end
+        self._read_ahead: list[bytes] = []
+
+    @property
+    def more(self) -> bool:
+        return self._position < self._end
+
+    @property
+    def digest(self) -> bytes:
+        """Identifies the chunk of the next piece."""
+        return self._manifest.chunk(self._position // CHUNK)
+
+    async def next(self) -> bytes:
+        """The next piece. If it is not cached, a thread reads it together with the following ones. Raises Damaged."""
+        piece = self._read_ahead.pop(0) if self._read_ahead else self._chunks.read_cached(*next(self._spans()))
+        if piece is None:
+            read = self._chunks.read_part
+            self._read_ahead = await asyncio.to_thread(
+                lambda: [read(*span) for span in islice(self._spans(), READ_AHEAD_CHUNKS)]
+            )
+            piece = self._read_ahead.pop(0)
+        self._position += len(piece)
+        return piece
+
+    def _spans(self) -> Iterator[tuple[bytes, int, int]]:
+        """Chunk, offset and length of each remaining piece."""
+        position = self._position
+        while position < self._end:
+            offset = position % CHUNK
+            length = min(CHUNK - offset, self._end - position)
+            yield self._manifest.chunk(position // CHUNK), offset, length
+            position += length
+
+
+def _range_error(response: RangeResponse, size: int, snapshot: Snapshot) -> Response:
+    if response.status == 412:
+        rejection = error_responses.plain("precondition_failed", f"this snapshot has the ETag {snapshot.hash}")
+    else:
+        rejection = error_responses.plain(
+            "range_not_satisfiable", f"the file has {size:,} bytes; request one range within it, such as bytes=0-4095"
+        )
+        rejection.headers["content-range"] = f"bytes */{size}"
+    rejection.headers["etag"] = f'"{snapshot.hash}"'
+    return rejection

@@ -1,0 +1,113 @@
+"""`sharelite backup`: check, list, verify and clean up backups."""
+
+from __future__ import annotations
+
+import sys
+import tempfile
+from datetime import datetime
+from pathlib import Path
+
+import click
+from rich.console import Console
+from rich.markup import escape
+
+from ...backup.backup_check import check as steps_of
+from ...backup.backup_check import verify_restore
+from ...backup.project_restorer import all_projects, find_project
+from ...common.errors import NotFound
+from ...config import BackupPolicy
+from ...storage.folder_store import open_backup
+from ..progress import progress_callback
+from ..text_table import print_table
+
+ADDRESS_ARGUMENT = click.argument("address", envvar="SHARELITE_BACKUP")
+
+
+@click.group()
+def backup() -> None:
+    """Check, list, verify and clean up backups in a folder or an S3 bucket (s3://bucket/prefix).
+
+    \b
+    Add options to an S3 address after a question mark:
+      endpoint=https://...   an S3-compatible store other than Amazon S3
+      region=eu-central-1    the region of the bucket
+      path-style=no          put the bucket name into the host name (default without an endpoint)
+    Credentials are looked up by boto3: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, AWS_PROFILE, or a role.
+
+    \b
+    Examples:
+      sharelite backup check 's3://backups/sharelite?region=eu-central-1'
+      sharelite backup status 's3://backups/sharelite?endpoint=https://minio.example:9000'
+      sharelite backup verify backups
+    """
+
+
+@backup.command()
+@ADDRESS_ARGUMENT
+def check(address: str) -> None:
+    """Check access to the backup.
+
+    Tests writing, reading, listing and deleting, and whether the clocks agree.
+    """
+    out = Console(highlight=False, soft_wrap=True)
+    for step in steps_of(open_backup(address)):
+        result = f"[bold red]no[/]: {escape(step.error)}" if step.error else f"yes ({step.seconds * 1000:.0f} ms)"
+        out.print(f"{step.what}: {result}")
+        if step.error:
+            sys.exit(1)
+
+
+@backup.command()
+@ADDRESS_ARGUMENT
+def status(address: str) -> None:
+    """List the projects in a backup."""
+    rows = []
+    for each in all_projects(open_backup(address)):
+        snapshot = each.snapshots[-1].version if each.snapshots else ""
+        name = f"{each.name} (deleted {_format_time(each.deleted)})" if each.deleted is not None else each.name
+        log = f"{sum(segment.size for segment in each.log) // 1024:,}"
+        rows.append((name, each.version, _format_time(each.updated), snapshot, len(each.snapshots), log, each.id))
+    print_table(("Name", "Version", "Last change", "Snapshot", "Snapshots", "Log KiB", "Id"), rows)
+
+
+@backup.command()
+@ADDRESS_ARGUMENT
+@click.option("--project", "projects", multiple=True, help="Verify only this project (id or name); repeatable.")
+def verify(address: str, projects: tuple[str, ...]) -> None:
+    """Test whether all projects can be restored.
+
+    Restores every project to a temporary folder and compares all digests. Exits with status 1 if a project cannot be
+    restored exactly.
+    """
+    store = open_backup(address)
+    indexes = [find_project(store, name) for name in projects] if projects else all_projects(store)
+    if not indexes:
+        raise NotFound("project in the backup", address)
+    failed = 0
+    with tempfile.TemporaryDirectory(prefix="sharelite-verify-") as folder, progress_callback() as progress:
+        for each in indexes:
+            problems = verify_restore(store, each, Path(folder), progress)
+            failed += bool(problems)
+            for problem in problems:
+                click.echo(f"{each.name}: {problem}")
+    out = Console(stderr=True, highlight=False, soft_wrap=True)
+    if failed:
+        out.print(f"[bold red]{failed} of {len(indexes)}[/] projects cannot be restored exactly")
+        sys.exit(1)
+    out.print(f"[bold]{len(indexes)} of {len(indexes)}[/] projects can be restored exactly")
+
+
+@backup.command()
+@ADDRESS_ARGUMENT
+@click.option(
+    "--days", default=BackupPolicy().days, show_default=True, help="Keep deleted projects for this many days."
+)
+def sweep(address: str, days: float) -> None:
+    """Delete unreferenced objects. A running server does this once a day."""
+    from ...backup.garbage_collection import sweep as collect_garbage
+
+    click.echo(f"{collect_garbage(open_backup(address), BackupPolicy(days=days)):,} objects removed")
+
+
+def _format_time(at: int) -> str:
+    return datetime.fromtimestamp(at / 1000).strftime("%Y-%m-%d %H:%M:%S") if at else ""

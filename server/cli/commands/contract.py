@@ -1,0 +1,153 @@
+"""`sharelite contract`: check contract files, and exchange them with a server."""
+
+from __future__ import annotations
+
+import json
+import os
+import shlex
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+import click
+
+from ...common.errors import ContractInvalid
+from ...common.sql_syntax import quoted
+from ...schema.contract_files import SUFFIX, read
+from ..remote_server import DEFAULT_URL, RemoteServer, error_line, pass_server, server_options
+
+FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
+
+
+@click.group()
+@server_options
+@click.pass_context
+def contract(context: click.Context, url: str, token: str | None) -> None:
+    """Check contract files, and exchange them with a server, which upgrades the projects that use them.
+
+    \b
+    Examples:
+      sharelite contract check contracts/*.schema.json
+      sharelite contract infer places.db -o contracts/places.schema.json
+      sharelite contract push contracts/todo.schema.json --dry-run
+      sharelite contract push contracts/todo.schema.json
+    """
+    context.obj = context.with_resource(RemoteServer(url, token))
+
+
+@contract.command()
+@click.argument("files", nargs=-1, required=True, type=FILE)
+def check(files: tuple[Path, ...]) -> None:
+    """Validate contract files and list the tables they define."""
+    failures = 0
+    for file in files:
+        try:
+            found = read(file)
+        except ContractInvalid as invalid:
+            click.echo(str(invalid), err=True)
+            failures += 1
+            continue
+        click.echo(f"{file}: {found.hash}")
+        for table in found.tables.values():
+            kind = "single row" if table.singleton else f"key {', '.join(table.key)}"
+            click.echo(f"  {table.name}: {len(table.columns)} columns, {kind}")
+    if failures:
+        raise click.exceptions.Exit(1)
+
+
+@contract.command()
+@click.argument("file", type=FILE)
+@click.option("--name", help="The name of the contract on the server. Default: the file name.")
+@click.option("--dry-run", is_flag=True, help="Only show what would happen.")
+@click.option("--yes", is_flag=True, help="Upgrade every project that can be upgraded, even if values are lost.")
+@click.option("--json", "as_json", is_flag=True, help="Print the plan as JSON; `pushed` says if it was carried out.")
+@pass_server
+def push(server: RemoteServer, file: Path, name: str | None, dry_run: bool, yes: bool, as_json: bool) -> None:
+    """Upload a contract to the server and upgrade the projects that use it.
+
+    If a project would lose values, or has rows that the new contract does not allow, the command shows them and changes
+    nothing. Its exit status is then 1. With --yes, it is 1 if a project could not be upgraded.
+    """
+    found = read(file)
+    path = f"/v1/contracts/{quote(name or found.name, safe='')}"
+    plan = server.request("PUT", f"{path}?dry_run=true", found.document, None)
+    needs_decision = any(each["problem"] or each["losses"] for each in plan["projects"]) and not yes
+    is_done = not dry_run and not needs_decision
+    done = server.request("PUT", f"{path}?lose_data={str(yes).lower()}", found.document, None) if is_done else plan
+    invalid = [each for each in done["projects"] if each["problem"]]
+    failed = {each["id"] for each in invalid}
+    valid = [each for each in plan["projects"] if each["summary"] and each["id"] not in failed]
+    lossy = [each for each in valid if each["losses"]]
+    changed = [each for each in valid if not each["losses"]]
+    if as_json:
+        click.echo(json.dumps({**done, "pushed": is_done}, indent=2, ensure_ascii=False))
+    else:
+        click.echo(f"{plan['name']}: version {plan['version']}")
+        for line in dict.fromkeys(line for each in plan["projects"] for line in each["summary"]):
+            click.echo(f"  {line}")
+        _print_projects("upgraded" if is_done else "can be upgraded", changed)
+        if plan["projects"] and not (valid or invalid):
+            click.echo("All projects have this contract already.")
+        _print_projects("upgraded, with losses" if is_done else "would lose values", lossy, is_done)
+        _print_projects(
+            "not upgraded, because of invalid rows" if is_done else "with rows that the contract forbids", invalid
+        )
+    if needs_decision and not as_json:
+        options = [] if server.url == os.environ.get("SHARELITE_URL", DEFAULT_URL) else ["--url", server.url]
+        command = ["sharelite", "contract", *options, "push", str(file), *(["--name", name] if name else []), "--yes"]
+        click.echo("Nothing was changed." + (" Correct the rows, then push again." if invalid else ""))
+        if valid:
+            what = "upgrade the projects with valid rows" if invalid else "go on"
+            click.echo(f"To {what}{' and lose these values' if lossy else ''}:\n  {shlex.join(command)}")
+    if needs_decision or invalid:
+        raise click.exceptions.Exit(1)
+
+
+def _print_projects(what: str, projects: list[dict[str, Any]], is_lost: bool = False) -> None:
+    if projects:
+        click.echo(f"{len(projects):,} project{'s' * (len(projects) > 1)} {what}:")
+    for project in projects:
+        click.echo(f"  {project['name']}")
+        reasons = [project["problem"]] if project["problem"] and not project["errors"] else []
+        for line in [*project["losses"], *reasons]:
+            click.echo(f"    {line}")
+        for each in [*project["lost"], *project["errors"]]:
+            click.echo(f"      {error_line(each)}")
+        if is_lost:
+            for table in dict.fromkeys(each["table"] for each in project["lost"]):
+                command = ["sharelite", "sql", project["name"], "--at", str(project["version"])]
+                click.echo(f"    To read them again: {shlex.join([*command, f'SELECT * FROM {quoted(table)}'])}")
+
+
+@contract.command()
+@click.argument("name")
+@click.option(
+    "--output", "-o", type=click.Path(dir_okay=False, path_type=Path), help=f"The output file. Default: NAME{SUFFIX}."
+)
+@pass_server
+def pull(server: RemoteServer, name: str, output: Path | None) -> None:
+    """Download a contract from the server to a file, as one document."""
+    response = server.request("GET", f"/v1/contracts/{quote(name, safe='')}")
+    target = output or Path(f"{Path(name).name}{SUFFIX}")
+    target.write_text(json.dumps(response["document"], indent=2, ensure_ascii=False) + "\n", encoding="utf-8")
+    click.echo(f"{target}: {name} version {response['version']}")
+
+
+@contract.command()
+@click.argument("file", type=FILE)
+@click.option(
+    "--output", "-o", type=click.Path(dir_okay=False, path_type=Path), help="The output file. Default: standard output."
+)
+def infer(file: Path, output: Path | None) -> None:
+    """Infer a contract from a SQLite file, as `sharelite import` does. Parts of the file that cannot be imported are
+    listed on stderr."""
+    from ...transfer.transfer_worker import infer as infer_contract
+
+    found = infer_contract(file)
+    text = json.dumps(found.contract, indent=2, ensure_ascii=False) + "\n"
+    if output is None:
+        click.echo(text, nl=False)
+    else:
+        output.write_text(text, encoding="utf-8")
+    for each in found.skipped:
+        click.echo(f"{each.kind} {each.name}: {each.reason}", err=True)

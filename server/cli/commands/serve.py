@@ -1,0 +1,332 @@
+"""`sharelite serve`: start a server on a data directory."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import logging
+import os
+import socket
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import click
+from rich.console import Console
+from rich.markup import escape
+
+from ...app import InCluster, Sharelite, create_app
+from ...cluster.cluster_config import ClusterConfig, is_loopback, read_cluster_config
+from ...cluster.raft_port import Member, RaftPort
+from ...common import logs
+from ...common.errors import DiskError
+from ...config import BackupPolicy, Limits
+from ...platforms import system
+from ...storage.node_identity import NodeIdentity
+from ...storage.object_store import parse_address
+from ..command_failed import CommandFailed
+from ..http_server import HttpServer, uvicorn_config
+
+logger = logging.getLogger(__name__)
+SWITCH_SECONDS = 0.0005
+#: With Python's default (700, 10, 10), the garbage collector scans the rows of one batch many times. These values scan
+#: young objects less often, and old ones about as often.
+GC_THRESHOLDS = (10_000, 2, 1)
+MAX_FILES = 65_536
+DEFAULT_LIMITS = Limits()
+LEVELS = ("DEBUG", "INFO", "WARNING", "ERROR")
+
+
+DEFAULT_PORT = 8080
+#: Length of the accept queue.
+BACKLOG = 2048
+
+
+PORT = click.IntRange(0, 65535)
+
+
+def start_service(context: click.Context, option: click.Parameter, log: Path | None) -> None:
+    """Become a Windows service before the other options are checked, so that their errors reach the log."""
+    if log is not None:
+        try:
+            context.with_resource(system.windows_service(log))
+        except OSError as problem:
+            raise CommandFailed(f"--windows-service works only in a service made by sc.exe: {problem}") from None
+
+
+@click.command()
+@click.argument("data", type=click.Path(path_type=Path, file_okay=False))
+@click.option(
+    "--port",
+    type=PORT,
+    show_default="8080; in a cluster, the port in its configuration",
+    help="The port to listen on; 0 selects a free one and prints it.",
+)
+@click.option("--host", default="127.0.0.1", show_default=True, help="The address to listen on.")
+@click.option(
+    "--contracts",
+    type=click.Path(path_type=Path, exists=True, file_okay=False),
+    help="Load the contracts (*.schema.json) in this folder at startup.",
+)
+@click.option(
+    "--keys",
+    type=click.Path(path_type=Path, exists=True, dir_okay=False),
+    help="Require access tokens signed with this key file (see `sharelite token --help`).",
+)
+@click.option(
+    "--origin",
+    "origins",
+    multiple=True,
+    help="Allow requests from pages of this origin, e.g. https://app.example; repeatable.",
+)
+@click.option("--name", "names", multiple=True, help="Accept only requests for this host name; repeatable.")
+@click.option(
+    "--public",
+    multiple=True,
+    help="Let anyone read these projects: a name, a pattern like 'demo-*' or an id; repeatable.",
+)
+@click.option(
+    "--cluster",
+    "config",
+    type=click.Path(path_type=Path, exists=True, dir_okay=False),
+    envvar="SHARELITE_CLUSTER",
+    show_envvar=True,
+    help="Run as a cluster node with this configuration (see `sharelite cluster --help`).",
+)
+@click.option(
+    "--backup",
+    envvar="SHARELITE_BACKUP",
+    show_envvar=True,
+    help="Back up continuously to s3://bucket/prefix or a folder (see `sharelite backup --help`).",
+)
+@click.option(
+    "--backup-days",
+    default=BackupPolicy().days,
+    show_default=True,
+    type=click.FloatRange(0),
+    help="Keep old snapshots and deleted projects in the backup for this many days. Logs are always kept.",
+)
+@click.option(
+    "--backup-idle-days",
+    type=click.FloatRange(0),
+    help="Delete database files unused for this many days; they are restored from the backup on demand.",
+)
+@click.option(
+    "--open-projects",
+    default=DEFAULT_LIMITS.open_projects,
+    show_default=True,
+    type=click.IntRange(1),
+    help="Maximum number of open projects, with nine files each. Idle projects are closed first.",
+)
+@click.option(
+    "--sql-processes",
+    default=DEFAULT_LIMITS.sql_processes,
+    show_default=True,
+    type=click.IntRange(2),
+    help="Maximum number of processes that run SQL from clients, with at most 640 MiB of memory each.",
+)
+@click.option(
+    "--idle-seconds",
+    default=DEFAULT_LIMITS.idle_seconds,
+    show_default=True,
+    type=click.FloatRange(0.1),
+    help="Close projects that have been idle for this many seconds.",
+)
+@click.option(
+    "--log",
+    "form",
+    type=click.Choice(["rich", "json"]),
+    help="The log format. Default: rich in a terminal, otherwise json.",
+)
+@click.option("--log-level", default="INFO", type=click.Choice(LEVELS), show_default=True)
+@click.option(
+    "--windows-service",
+    metavar="LOG",
+    type=click.Path(path_type=Path, dir_okay=False),
+    callback=start_service,
+    is_eager=True,
+    expose_value=False,
+    help="Run as a Windows service and append all output to this file.",
+)
+def serve(
+    data: Path,
+    port: int | None,
+    host: str,
+    contracts: Path | None,
+    keys: Path | None,
+    origins: tuple[str, ...],
+    names: tuple[str, ...],
+    public: tuple[str, ...],
+    config: Path | None,
+    backup: str | None,
+    backup_days: float,
+    backup_idle_days: float | None,
+    open_projects: int,
+    sql_processes: int,
+    idle_seconds: float,
+    form: logs.LogFormat | None,
+    log_level: str,
+) -> None:
+    """Start a server on the data directory DATA, which is created if it does not exist.
+
+    Without --keys, authentication is disabled and every client has owner access, so the server accepts only local
+    connections.
+
+    \b
+    Examples:
+      sharelite serve data
+      sharelite serve data --port 0 --contracts contracts
+      sharelite serve data --cluster nodes/a.toml
+      sharelite serve data --backup 's3://backups/sharelite?region=eu-central-1'
+      sharelite serve data --host 0.0.0.0 --keys keys.json --origin https://app.example
+    """
+    if keys is None and not is_loopback(host):
+        raise CommandFailed(
+            f"--host {host} accepts remote connections, which requires --keys; see `sharelite token --help`"
+        )
+    logs.set_up(form or ("rich" if sys.stderr.isatty() else "json"), log_level)
+    if backup is not None:
+        parse_address(backup)  # report an invalid address immediately
+    cluster = None if config is None else InCluster(read_cluster_config(config), raft_port)
+    if port is None:
+        port = DEFAULT_PORT if cluster is None else cluster.config.me.port or DEFAULT_PORT
+    limits = Limits(open_projects=open_projects, sql_processes=sql_processes, idle_seconds=idle_seconds)
+    app = create_app(
+        data,
+        contracts=contracts,
+        keys=keys,
+        origins=origins,
+        hosts=names or None,
+        public=public,
+        limits=limits,
+        cluster=cluster,
+        backup=backup,
+        backup_policy=BackupPolicy(days=backup_days, idle_days=backup_idle_days),
+    )
+    run(app, host, port, "" if keys else "Authentication is disabled: every client has owner access.")
+
+
+def raft_port(config: ClusterConfig, node: NodeIdentity, data: Path, joins: bool) -> RaftPort:
+    """The interface to the Raft process, which replicates the log."""
+    from ...cluster.raft.process_pipe import Setup
+    from ...cluster.raft.raft_client import RaftClient
+
+    members = {name: Member(name, 1, address.raft) for name, address in config.nodes.items()}
+    me = Member(node.node, node.incarnation, config.me.raft)
+    founders = () if joins else tuple(members.values())
+    return RaftClient(Setup(data / "raft", config.cluster, me, founders, config.key))
+
+
+def run(app: Sharelite, host: str, port: int, note: str = "") -> None:
+    """Serve until SIGINT or SIGTERM. Startup errors are raised with a one-line message."""
+    listener = bind_socket(host, port)
+    address = f"http://{'[' + host + ']' if ':' in host else host}:{listener.getsockname()[1]}"
+
+    def ready() -> None:
+        out = Console(stderr=True, highlight=False, soft_wrap=True)
+        out.print(f"Sharelite serves [bold]{escape(str(app.settings.data))}[/] at [bold]{address}[/]")
+        if note:
+            out.print(note, style="dim")
+        logger.info("ready", extra={"address": address})
+
+    tune()
+    with data_directory_errors(app.settings.data), asyncio.Runner(loop_factory=system.new_event_loop) as runner:
+        runner.run(_serve(app, listener, ready))
+
+
+def tune() -> None:
+    """Tune the whole process. Call it only in a process that runs nothing else.
+
+    The event loop and the worker threads share the interpreter lock. With Python's default switch interval of 5 ms, a
+    commit could wait that long for each handover (measured next to a busy thread: 26 ms per commit, 5.5 ms with an
+    interval of 0.5 ms).
+    """
+    sys.setswitchinterval(SWITCH_SECONDS)
+    system.limit_memory_arenas()
+    raise_file_limit()
+    gc.collect()
+    gc.freeze()
+    gc.set_threshold(*GC_THRESHOLDS)
+
+
+def raise_file_limit() -> None:
+    """Raise the limit of open files as far as allowed.
+
+    An open project needs nine files and a connection one. The usual limit of 1,024 was exhausted by 111 projects
+    (measured).
+    """
+    try:
+        system.allow_open_files(MAX_FILES)
+    except (OSError, ValueError) as problem:
+        logger.warning("the limit of open files stays low: %s", problem)
+
+
+async def _serve(app: Sharelite, listener: socket.socket, ready: Callable[[], None]) -> None:
+    """Run the server with the data directory open around it, so that errors in opening or closing it can be reported.
+    Raises CommandFailed if a cluster node had to stop, because it cannot trust or write its files."""
+    why: list[str] = []
+    task = asyncio.current_task()
+    server = HttpServer(uvicorn_config(app, lifespan="off"), ready, app.disconnect_clients)
+
+    def stop_server(reason: str) -> None:
+        why.append(reason)
+        server.should_exit = True
+        if not server.started and task is not None:
+            task.cancel()
+
+    app.on_fatal_error.append(stop_server)
+    try:
+        async with app.running():
+            start_listening(listener)
+            await server.serve(sockets=[listener])
+    except (asyncio.CancelledError, OSError) as problem:  # a failing disk raises again while files are closed
+        if not why:
+            raise
+        raise CommandFailed(f"this cluster node has stopped: {why[0]}") from problem
+    if why:
+        raise CommandFailed(f"this cluster node has stopped: {why[0]}")
+
+
+def bind_socket(host: str, port: int) -> socket.socket:
+    """A socket bound to the address before anything else starts. Raises CommandFailed."""
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    listener = socket.socket(family, socket.SOCK_STREAM)
+    try:
+        system.set_address_reuse(listener)
+        # Connections inherit this. Otherwise the body of a response would wait for the confirmation of its head.
+        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        listener.bind((host, port))
+    except OSError as problem:
+        listener.close()
+        raise _listen_error(host, port, problem) from None
+    listener.set_inheritable(True)
+    return listener
+
+
+def start_listening(listener: socket.socket) -> None:
+    """Start to accept connections. Several servers that start together can bind the same port, but only one can listen.
+    Raises CommandFailed."""
+    host, port, *_ = listener.getsockname()
+    try:
+        listener.listen(BACKLOG)
+    except OSError as problem:
+        raise _listen_error(host, port, problem) from None
+
+
+def _listen_error(host: str, port: int, problem: OSError) -> CommandFailed:
+    why = os.strerror(problem.errno) if problem.errno else str(problem)
+    return CommandFailed(f"cannot listen on {host} port {port}: {why}; choose another --port, or 0 for any free one")
+
+
+@contextmanager
+def data_directory_errors(data: Path) -> Iterator[None]:
+    """Report operating system errors as errors of the data directory."""
+    try:
+        yield
+    except DiskError as problem:
+        raise CommandFailed(f"{data}: {problem.why}; fix this, then start the server again") from problem
+    except OSError as problem:
+        raise CommandFailed(f"{problem.filename or data}: {problem.strerror or problem}") from problem
+    except KeyboardInterrupt:
+        pass

@@ -1,0 +1,1 @@
+"""Child processes, and the budgets that bound what requests hold."""

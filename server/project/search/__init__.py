@@ -1,0 +1,1 @@
+"""The text and spatial search of an open project."""

@@ -1,0 +1,1 @@
+"""The snapshots of an open project, of its newest version and of earlier ones."""

@@ -1,0 +1,1 @@
+"""Shared texts: their rows, and the Yjs updates in them."""

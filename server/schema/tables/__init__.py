@@ -1,0 +1,1 @@
+"""From a contract to SQLite: tables, columns, indexes and triggers."""

@@ -1,0 +1,1 @@
+"""Validating values and rows against a contract, within limits."""

@@ -1,0 +1,1 @@
+"""Reading the past: earlier rows, differences between versions, merges and named versions."""

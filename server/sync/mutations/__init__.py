@@ -1,0 +1,1 @@
+"""From a mutation to its changes: the dry run and its checks."""

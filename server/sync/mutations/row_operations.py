@@ -1,0 +1,184 @@
+"""Executes the row operations of a push as SQL on the dry-run connection."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+import apsw
+
+from ...common.constraint_codes import constraint_code
+from ...common.errors import Rejected
+from ...common.model import Edit, Expectation, Key, Operation, Row, ValidationError, Value
+from ...common.sql_syntax import quoted
+from ...schema.contract import Contract
+from ...schema.contract_table import Table
+from ..log.apply_changes import same_value
+from ..wire_format import encode_key
+from . import row_sql
+
+#: Whether a commit after this version changed the row.
+TouchedSince = Callable[[str, Key, int], bool]
+
+
+class RowOperations:
+    """Runs row operations and checks their preconditions."""
+
+    def __init__(self, connection: apsw.Connection, contract: Contract, touched_since: TouchedSince) -> None:
+        self._connection = connection
+        self._contract = contract
+        self._touched_since = touched_since
+
+    def run(self, edit: Edit, collect_changes: Callable[[], None]) -> list[tuple[str, Key]]:
+        """Run an edit. `collect_changes` is called after each statement. Returns the skipped rows; raises Rejected.
+
+        Operations that conflict only with each other (two rows that swap a unique value) are retried after the others.
+        Cycles are broken with a temporary NULL (SPEC M10). So are long chains, whose retries would take
+        quadratic time.
+        """
+        for expectation in edit.expect:
+            self._check_expectation(expectation)
+        skipped: list[tuple[str, Key]] = []
+        collided = self._run_pass(edit.operations, edit.missing, skipped, collect_changes)
+        while collided:
+            remaining = self._run_pass([operation for operation, _ in collided], edit.missing, skipped, collect_changes)
+            if 2 * len(remaining) > len(collided):
+                cleared = [self._clear_unique(operation) for operation, _ in remaining]
+                if len(remaining) == len(collided) and not any(cleared):
+                    raise remaining[0][1]
+                collect_changes()
+                before = remaining
+                remaining = self._run_pass([each for each, _ in remaining], edit.missing, skipped, collect_changes)
+                if len(remaining) == len(before) == len(collided):
+                    raise remaining[0][1]
+            collided = remaining
+        return skipped
+
+    def _run_pass(
+        self,
+        operations: Iterable[Operation],
+        missing: str,
+        skipped: list[tuple[str, Key]],
+        collect_changes: Callable[[], None],
+    ) -> list[tuple[Operation, Rejected]]:
+        collided: list[tuple[Operation, Rejected]] = []
+        postponed: dict[tuple[str, Key], Rejected] = {}
+        for operation in operations:
+            row = (operation.table, operation.key)
+            try:
+                if row in postponed:  # later operations on a postponed row must wait too
+                    raise postponed[row]
+                hit = self.run_one(operation)
+            except Rejected as rejected:
+                if rejected.code != "unique":
+                    raise
+                postponed[row] = rejected
+                collided.append((operation, rejected))
+                continue
+            if not hit:
+                if missing == "reject":
+                    raise _rejection("not_found", operation, "the row does not exist")
+                skipped.append((operation.table, operation.key))
+            collect_changes()
+        return collided
+
+    def run_one(self, operation: Operation) -> bool:
+        """Run one operation. Returns False if the row to update does not exist. Raises Rejected."""
+        table = self.table(operation.table)
+        key = table.rules.store_key(operation.key)
+        if operation.op == "d":
+            if table.singleton:
+                raise _rejection("invalid", operation, "a singleton cannot be deleted")
+            self._connection.execute(row_sql.delete(table.name, table.key), key)
+            return True
+        row = table.rules.store(key, operation.values)
+        try:
+            if operation.op == "u" or table.singleton:
+                if operation.op == "i":
+                    raise _rejection("exists", operation, "a singleton always exists; update it")
+                return self._update(table, key, row)
+            self._insert(table, key, row, operation)
+        except apsw.ConstraintError as problem:
+            raise _constraint_rejection(problem, operation) from None
+        except apsw.TooBigError:
+            raise _rejection("too_large", operation, "the row would be larger than 64 MiB") from None
+        return True
+
+    def table(self, name: str) -> Table:
+        table = self._contract.tables.get(name)
+        if table is None:
+            raise Rejected(
+                "invalid", f"there is no table {name!r} in the contract", (ValidationError("unknown table", name),)
+            )
+        return table
+
+    def _update(self, table: Table, key: Key, row: Row) -> bool:
+        if not row:
+            return self.read(table, key, ()) is not None
+        self._connection.execute(row_sql.update(table.name, table.key, tuple(row)), (*row.values(), *key))
+        return bool(self._connection.changes())
+
+    def _insert(self, table: Table, key: Key, row: Row, operation: Operation) -> None:
+        """List all columns not filled by SQLite, so that most inserts into a table share one prepared statement."""
+        cells = dict(zip(table.key, key, strict=True)) | row
+        if operation.op == "s":  # it names only some columns, whereas an insert omits those that are NULL
+            cells = table.stored_defaults | cells
+        omitted = {name for name in table.rules.with_initial_value if cells.get(name) is None}
+        columns = tuple(name for name in table.types if name not in omitted) if omitted else tuple(table.types)
+        if operation.op == "s":
+            sql = row_sql.upsert(table.name, table.key, columns, tuple(row))
+        else:
+            sql = row_sql.insert(table.name, columns)
+        self._connection.execute(sql, [cells.get(column) for column in columns])
+
+    def _clear_unique(self, operation: Operation) -> bool:
+        """Set the unique columns that an operation will write to NULL. Returns False if there is nothing to clear."""
+        table = self.table(operation.table)
+        columns = sorted({c for group in table.unique for c in group if c in operation.values and c not in table.key})
+        if not columns or operation.op not in ("u", "s"):
+            return False
+        sets = ", ".join(f"{quoted(column)}=NULL" for column in columns)
+        key = table.rules.store_key(operation.key)
+        self._connection.execute(f"UPDATE main.{quoted(table.name)} SET {sets} WHERE {row_sql.where(table.key)}", key)
+        return bool(self._connection.changes())
+
+    def _check_expectation(self, expectation: Expectation) -> None:
+        table = self.table(expectation.table)
+        key = table.rules.store_key(expectation.key)
+        if expectation.kind == "since":
+            holds = not self._touched_since(table.name, key, expectation.version)
+        elif expectation.kind == "absent":
+            holds = self.read(table, key, table.key) is None
+        else:
+            expected = table.rules.store(key, expectation.cells)
+            found = self.read(table, key, tuple(expected))
+            if found is not None:  # SQL can store the same value in another form: a default, or JSON with spaces
+                found = tuple(table.rules.store(key, dict(zip(expected, found, strict=True))).values())
+            holds = found is not None and all(map(same_value, found, expected.values()))
+        if not holds:
+            error = ValidationError(f"the expectation {expectation.kind!r} is not met", table.name, encode_key(key))
+            raise Rejected("conflict", f"{table.name} {_abbreviate(key)}: another client has changed the row", (error,))
+
+    def read(self, table: Table, key: Key, columns: tuple[str, ...]) -> tuple[Value, ...] | None:
+        sql = row_sql.select(table.name, table.key, columns)
+        row: tuple[Value, ...] | None = self._connection.execute(sql, key).fetchone()
+        return row if row is None or columns else ()
+
+
+def _constraint_rejection(problem: apsw.ConstraintError, operation: Operation) -> Rejected:
+    code = constraint_code(problem)
+    why = {
+        "exists": "a row with this key already exists",
+        "unique": f"another row has the same unique value ({problem})",
+        "reference": f"another row refers to this one ({problem})",
+    }.get(code, str(problem))
+    return _rejection(code, operation, why)
+
+
+def _rejection(code: str, operation: Operation, why: str) -> Rejected:
+    error = ValidationError(why, operation.table, encode_key(operation.key))
+    return Rejected(code, f"{operation.table} {_abbreviate(operation.key)}: {why}", (error,))
+
+
+def _abbreviate(key: Key) -> str:
+    text = ", ".join(map(repr, key))
+    return text if len(text) <= 80 else text[:77] + "..."

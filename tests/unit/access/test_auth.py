@@ -1,0 +1,373 @@
+"""Tokens: which are accepted, which are rejected, and which role they give."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import hashlib
+import hmac
+import json
+import socket
+import threading
+import time
+from collections.abc import Iterator, Mapping
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+import jwt
+import pytest
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey, generate_private_key
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
+
+from sharelite.access import tokens
+from sharelite.access.auth import Identity, matches
+from sharelite.access.tokens import Keyring, KeysInvalid, issue, load_keys
+from sharelite.common.errors import Unauthenticated
+
+SECRET = b"0123456789abcdef0123456789abcdef"
+HS256 = {"kid": "main", "alg": "HS256", "secret": base64.urlsafe_b64encode(SECRET).decode()}
+
+
+def keyring(folder: Path, *entries: Mapping[str, Any], **more: Any) -> Keyring:
+    path = folder / "keys.json"
+    path.write_text(json.dumps({"keys": entries or (HS256,), **more}))
+    return load_keys(path)
+
+
+def identify(ring: Keyring, token: str) -> Identity:
+    return asyncio.run(ring.identify(token))
+
+
+def signed(
+    claims: Mapping[str, Any], headers: Mapping[str, Any] | None = None, key: Any = SECRET, alg: str = "HS256"
+) -> str:
+    whole = {"sub": "ada", "exp": int(time.time()) + 600, "projects": {"*": "editor"}, **claims}
+    kept = {name: value for name, value in whole.items() if value is not None}
+    return jwt.encode(kept, key, algorithm=alg, headers={"kid": "main", **(headers or {})})
+
+
+def raw(header: str, claims: str, signature: bytes = b"") -> str:
+    parts = (header.encode(), claims.encode(), signature)
+    return ".".join(base64.urlsafe_b64encode(part).rstrip(b"=").decode() for part in parts)
+
+
+@pytest.fixture(scope="module")
+def rsa() -> RSAPrivateKey:
+    return generate_private_key(65537, 2048)
+
+
+def jwks(key: RSAPrivateKey) -> dict[str, Any]:
+    return {"keys": [{**jwt.get_algorithm_by_name("RS256").to_jwk(key.public_key(), as_dict=True), "kid": "r1"}]}
+
+
+def test_a_token_issued_by_the_server_is_accepted(tmp_path: Path) -> None:  # P1
+    ring = keyring(tmp_path)
+    ada = identify(ring, issue(ring.keys["main"], "main", "ada", {"team-*": "editor"}, 60))
+    assert (ada.user, ada.role("team-a"), ada.role("other")) == ("ada", "editor", None)
+    assert ada.expires is not None and ada.expires > time.time()
+
+
+def test_a_public_ed25519_key_verifies_tokens(tmp_path: Path) -> None:  # P1
+    private = Ed25519PrivateKey.generate()
+    pem = private.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
+    public = private.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
+    signer = keyring(tmp_path, {"kid": "e", "alg": "EdDSA", "private": pem})
+    token = issue(signer.keys["e"], "e", "ada", {"p": "owner"}, 60)
+    assert identify(keyring(tmp_path, {"kid": "e", "alg": "EdDSA", "public": public}), token).role("p") == "owner"
+
+
+def test_a_key_set_is_read_from_a_file_beside_the_key_file(tmp_path: Path, rsa: RSAPrivateKey) -> None:  # P1
+    (tmp_path / "login.json").write_text(json.dumps(jwks(rsa)))
+    ring = keyring(tmp_path, {"alg": "RS256", "jwks": "login.json"})
+    assert identify(ring, signed({}, {"kid": "r1"}, rsa, "RS256")).user == "ada"
+
+
+@pytest.fixture
+def login(rsa: RSAPrivateKey) -> Iterator[tuple[str, list[str]]]:
+    """An external identity provider that serves its key set, and the requests it received."""
+    requests: list[str] = []
+
+    class Login(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            requests.append(self.path)
+            body = json.dumps(jwks(rsa)).encode()
+            self.send_response(200)
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+
+        def log_message(self, *_: Any) -> None:
+            pass
+
+    with HTTPServer(("127.0.0.1", 0), Login) as server:
+        thread = threading.Thread(target=server.serve_forever)
+        thread.start()
+        yield f"http://127.0.0.1:{server.server_port}/jwks", requests
+        server.shutdown()
+        thread.join()
+
+
+def test_a_key_set_is_fetched_once_however_many_unknown_kids_come(
+    tmp_path: Path, rsa: RSAPrivateKey, login: tuple[str, list[str]]
+) -> None:  # P1
+    address, requests = login
+    ring = keyring(tmp_path, {"alg": "RS256", "jwks": address})
+    assert identify(ring, signed({}, {"kid": "r1"}, rsa, "RS256")).user == "ada"
+    for number in range(5):
+        with pytest.raises(Unauthenticated):
+            identify(ring, signed({}, {"kid": f"unknown{number}"}, rsa, "RS256"))
+    assert requests == ["/jwks"]
+
+
+def test_a_withdrawn_key_is_trusted_for_minutes_and_without_the_key_set_for_an_hour(
+    tmp_path: Path, rsa: RSAPrivateKey, monkeypatch: pytest.MonkeyPatch
+) -> None:  # P14
+    now = time.monotonic()
+    monkeypatch.setattr("sharelite.access.tokens.time.monotonic", lambda: now)
+    keys = tmp_path / "login.json"
+    token = signed({}, {"kid": "r1"}, rsa, "RS256")
+    keys.write_text(json.dumps(jwks(rsa)))
+    ring = keyring(tmp_path, {"alg": "RS256", "jwks": "login.json"})
+    assert identify(ring, token).user == "ada"
+    keys.unlink()
+    now += tokens.MAX_KEY_AGE_SECONDS - 1
+    assert identify(ring, token).user == "ada", "the key set is unavailable"
+    now += tokens.REFRESH_SECONDS
+    with pytest.raises(Unauthenticated):
+        identify(ring, token)
+    keys.write_text(json.dumps(jwks(rsa)))
+    now += tokens.REFRESH_SECONDS
+    assert identify(ring, token).user == "ada"
+    keys.write_text(json.dumps({"keys": []}))
+    now += tokens.LIFETIME_SECONDS - 1
+    assert identify(ring, token).user == "ada", "the key set is too recent to be fetched again"
+    now += 1
+    with pytest.raises(Unauthenticated):
+        identify(ring, token)
+
+
+@pytest.mark.parametrize(
+    ("what", "claims"),
+    [
+        ("no exp", {"exp": None}),
+        ("expired five minutes ago", {"exp": int(time.time()) - 300}),
+        ("valid tomorrow", {"nbf": int(time.time()) + 86_400}),
+        ("for another audience", {"aud": "another service"}),
+        ("no user", {"sub": None}),
+        ("a user that is a number", {"sub": 7}),
+        ("a user with a line break", {"sub": "ada\nbob"}),
+        ("the name of those without a token", {"sub": "anonymous"}),
+        ("no project", {"projects": None}),
+        ("an unknown role", {"projects": {"*": "root"}}),
+        ("a role that is a list", {"projects": {"*": ["owner"]}}),
+        ("exp beyond all numbers", {"exp": float("inf")}),
+    ],
+)
+def test_a_token_with_wrong_claims_is_rejected(tmp_path: Path, what: str, claims: dict[str, Any]) -> None:  # P2
+    with pytest.raises(Unauthenticated, match="^a valid token is required$"):
+        identify(keyring(tmp_path), signed(claims))
+
+
+def forged(rsa: RSAPrivateKey) -> dict[str, str]:
+    good = signed({})
+    exp = int(time.time()) + 600
+    public = rsa.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
+    claims = json.dumps({"sub": "ada", "exp": exp, "projects": {"*": "owner"}})
+    twins = f'{{"sub":"ada","sub":"root","exp":{exp},"projects":{{"*":"owner"}}}}'
+    head = '{"alg":"HS256","kid":"main"}'
+    return {
+        "alg none": raw('{"alg":"none","kid":"main"}', claims),
+        "alg None in another spelling": raw('{"alg":"nOnE"}', claims),
+        "public key used as a secret": jwt.api_jws.PyJWS().encode(claims.encode(), b"x" * 32, headers={"kid": "r1"}),
+        "signature cut off": good.rsplit(".", 1)[0] + ".",
+        "signature shortened": good[:-4],
+        "another secret": signed({}, key=b"f" * 32),
+        "kid is a path": signed({}, {"kid": "../../dev/null"}),
+        "kid is SQL": signed({}, {"kid": "' UNION SELECT 'x"}),
+        "kid is an address": signed({}, {"kid": "http://127.0.0.1:9/k"}),
+        "kid of the key set": signed({}, {"kid": "r1"}),
+        "brings its own key": signed({}, {"jwk": {"kty": "oct", "k": HS256["secret"]}}),
+        "names its own key set": signed({}, {"jku": "http://127.0.0.1:9/jwks"}),
+        "critical extension": signed({}, {"crit": ["exp"]}),
+        "a claim twice": jwt.api_jws.PyJWS().encode(twins.encode(), SECRET, headers={"kid": "main"}),
+        "alg twice": raw('{"alg":"none","alg":"HS256","kid":"main"}', claims),
+        "1 MB": good + "A" * 1_000_000,
+        "1 MB of header": raw('{"kid":"' + "a" * 1_000_000 + '"}', claims),
+        "deep header": raw("[" * 3000, claims),
+        "not base64": "ä.ö.ü",
+        "empty": "",
+        "two dots": "..",
+        "not an object": raw("[]", claims),
+        "no algorithm": raw('{"kid":"main"}', claims),
+        "public key itself": public.decode(),
+        "unsigned": raw(head, claims, b"0" * 32),
+    }
+
+
+def test_every_forged_token_gets_the_same_error(tmp_path: Path, rsa: RSAPrivateKey) -> None:  # P2
+    (tmp_path / "login.json").write_text(json.dumps(jwks(rsa)))
+    ring = keyring(tmp_path, HS256, {"alg": "RS256", "jwks": "login.json"})
+    assert identify(ring, signed({})).user == "ada"
+    accepted = []
+    answers = set()
+    for what, token in forged(rsa).items():
+        try:
+            identify(ring, token)
+            accepted.append(what)
+        except Unauthenticated as rejected:
+            answers.add(str(rejected))
+    assert (accepted, answers) == ([], {"a valid token is required"})
+
+
+def test_a_secret_is_never_used_to_check_a_token_of_an_asymmetric_key(tmp_path: Path, rsa: RSAPrivateKey) -> None:  # P2
+    public = rsa.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
+    (tmp_path / "login.json").write_text(json.dumps(jwks(rsa)))
+    ring = keyring(tmp_path, {"alg": "RS256", "jwks": "login.json"})
+    claims = json.dumps({"sub": "ada", "exp": time.time() + 60, "projects": {}})
+    head = raw('{"alg":"HS256","kid":"r1"}', claims).rsplit(".", 1)[0]
+    mac = base64.urlsafe_b64encode(hmac.new(public, head.encode(), hashlib.sha256).digest()).rstrip(b"=").decode()
+    with pytest.raises(Unauthenticated):
+        identify(ring, f"{head}.{mac}")
+
+
+def test_clocks_can_differ_by_30_seconds(tmp_path: Path) -> None:  # P2
+    ring = keyring(tmp_path)
+    now = int(time.time())
+    assert identify(ring, signed({"exp": now - 20, "nbf": now + 20, "iat": now + 20})).user == "ada"
+
+
+def test_an_audience_in_the_key_file_is_required(tmp_path: Path) -> None:  # P2
+    ring = keyring(tmp_path, audience="sharelite")
+    assert identify(ring, signed({"aud": "sharelite"})).user == "ada"
+    with pytest.raises(Unauthenticated):
+        identify(ring, signed({}))
+
+
+def test_a_token_can_name_one_project_and_role(tmp_path: Path) -> None:  # P3
+    ada = identify(keyring(tmp_path), signed({"projects": None, "project": "plan", "role": "owner"}))
+    assert (ada.role("plan"), ada.role("plans"), ada.role_everywhere()) == ("owner", None, None)
+
+
+def test_a_token_can_grant_partial_edit_rights(tmp_path: Path) -> None:  # P15
+    claims = {"projects": {"a": "editor"}, "edits": {"plan-*": ["wall", "comment@author"], "plan-b": ["seat", "wall"]}}
+    eva = identify(keyring(tmp_path), signed(claims))
+    assert [eva.role(name) for name in ("a", "plan-a", "other")] == ["editor", "reader", None]
+    assert (eva.may_edit("plan-a"), eva.may_edit("plan-b", "id")) == (
+        ("wall", "comment@author"),
+        ("wall", "comment@author", "seat"),
+    )
+
+
+@pytest.mark.parametrize(
+    "edits",
+    [["wall"], {"p": "wall"}, {"p": [3]}, {"p": [""]}, {"p": None}, {"p": ["wall@"]}, {"p": ["\ud800"]}],
+    ids=repr,
+)
+def test_a_token_with_invalid_edit_rights_is_rejected(tmp_path: Path, edits: Any) -> None:  # P2, P15
+    with pytest.raises(Unauthenticated):
+        identify(keyring(tmp_path), signed({"edits": edits}))
+
+
+def test_the_strongest_matching_role_wins(tmp_path: Path) -> None:  # P3
+    ada = identify(keyring(tmp_path), signed({"projects": {"*": "reader", "team-*": "editor", "team-x": "owner"}}))
+    assert [ada.role(name) for name in ("other", "team-a", "team-x")] == ["reader", "editor", "owner"]
+    assert ada.role_everywhere() == "reader"
+
+
+@pytest.mark.parametrize(
+    ("pattern", "name", "fits"),
+    [
+        ("*", "", True), ("*", "any", True), ("a*", "a", True), ("a*", "ba", False), ("*a", "ba", True),
+        ("a*b*c", "aXbYc", True), ("a*b*c", "acb", False), ("ab*ba", "aba", False), ("a", "A", True),
+        ("caf\u00e9*", "CAFE\u0301 2", True), ("cafe*", "cafe\u0301", False), ("\uff0a", "any", False),
+        ("[a]", "a", False), ("?", "a", False), ("[a]", "[a]", True), ("a.c", "abc", False),
+    ],
+)  # fmt: skip
+def test_only_the_star_is_a_wildcard(pattern: str, name: str, fits: bool) -> None:  # P3
+    assert matches(pattern, name) is fits
+
+
+@pytest.mark.parametrize(
+    ("grant", "role"),
+    [("a*", None), ("*0", None), ("*a0*", None), ("a0" * 16, "owner"), ("pl*", "owner"), ("*", "owner")],
+)
+def test_patterns_match_names_and_ids_must_match_exactly(grant: str, role: str | None) -> None:  # P230
+    eva = Identity("eva", ((grant, "owner"),), None, ((grant, ("wall",)),))
+    assert eva.role("plan", "a0" * 16) == role
+    assert bool(eva.may_edit("plan", "a0" * 16)) is (role is not None)
+
+
+def test_a_pattern_with_many_stars_is_fast() -> None:  # P3
+    assert not matches("*a" * 100 + "*b", "a" * 10_000)
+
+
+@pytest.mark.parametrize(
+    ("entry", "message"),
+    [
+        ({"kid": "k", "alg": "HS256", "secret": "c2hvcnQ"}, "32 bytes"),
+        ({"kid": "k", "alg": "none"}, "HS256 or EdDSA"),
+        ({"kid": "k", "alg": "HS256"}, "'secret' is missing"),
+        ({"alg": "HS256", "secret": HS256["secret"]}, "'kid' is missing"),
+        ({"alg": "HS256", "jwks": "login.json"}, "RS256"),
+        ({"alg": "RS256", "jwks": "http://login.example/jwks"}, "https"),
+        ({"kid": "k", "alg": "EdDSA", "public": "no key"}, "keys.json"),
+    ],
+)
+def test_the_error_for_an_invalid_key_file_has_the_reason(
+    tmp_path: Path, entry: dict[str, str], message: str
+) -> None:  # P1
+    with pytest.raises(KeysInvalid, match=message):
+        keyring(tmp_path, entry)
+
+
+def test_duplicate_kids_and_missing_files_are_reported(tmp_path: Path) -> None:  # P1
+    with pytest.raises(KeysInvalid, match="a different `kid` for each"):
+        keyring(tmp_path, HS256, HS256)
+    with pytest.raises(KeysInvalid, match="file not found"):
+        load_keys(tmp_path / "nowhere.json")
+
+
+def test_concurrent_requests_share_one_key_set_download(
+    tmp_path: Path, rsa: RSAPrivateKey, login: tuple[str, list[str]]
+) -> None:  # P1
+    address, requests = login
+    ring = keyring(tmp_path, {"alg": "RS256", "jwks": address})
+    token = signed({}, {"kid": "r1"}, rsa, "RS256")
+
+    async def identify_many() -> list[Identity]:
+        return await asyncio.gather(*[ring.identify(token) for _ in range(5)])
+
+    assert [identity.user for identity in asyncio.run(identify_many())] == ["ada"] * 5 and requests == ["/jwks"]
+
+
+def test_a_key_set_is_fetched_even_if_the_client_that_caused_it_disconnects(
+    tmp_path: Path, rsa: RSAPrivateKey, login: tuple[str, list[str]]
+) -> None:  # P14
+    ring = keyring(tmp_path, {"alg": "RS256", "jwks": login[0]})
+
+    async def scenario() -> Identity:
+        unknown_key = asyncio.create_task(ring.identify(signed({}, {"kid": "unknown"}, rsa, "RS256")))
+        await asyncio.sleep(0)
+        unknown_key.cancel()
+        await asyncio.wait([unknown_key])
+        return await ring.identify(signed({}, {"kid": "r1"}, rsa, "RS256"))
+
+    assert asyncio.run(scenario()).user == "ada"
+
+
+def test_a_known_key_does_not_wait_for_a_slow_identity_provider(
+    tmp_path: Path, rsa: RSAPrivateKey, login: tuple[str, list[str]], monkeypatch: pytest.MonkeyPatch
+) -> None:  # P14
+    monkeypatch.setattr(tokens, "LIFETIME_SECONDS", 0)
+    monkeypatch.setattr(tokens, "REFRESH_SECONDS", 0)
+    ring = keyring(tmp_path, {"alg": "RS256", "jwks": login[0]})
+    token = signed({}, {"kid": "r1"}, rsa, "RS256")
+    assert identify(ring, token).user == "ada"
+    address = urlsplit(login[0])
+    with socket.create_connection((address.hostname, address.port)):  # the provider serves one connection at a time
+        started = time.monotonic()
+        assert identify(ring, token).user == "ada"
+        assert time.monotonic() - started < tokens.DOWNLOAD_SECONDS / 2
