@@ -20,8 +20,8 @@ HTTP_INTRODUCTION = """# HTTP API
 This page is generated from the OpenAPI description that every server has at `/openapi.json`.
 
 Send your [token](operating.md#accept-remote-clients) as `Authorization: Bearer TOKEN`. In paths, `{project}` is the id
-of a project, or `name:` and its name. The [rules](../server/SPEC.md#w-wire-http-and-websocket) describe the websocket
-`/v1/projects/{project}/live`."""
+of a project, or `name:` and its name. The [protocol reference](protocol.md) describes the websockets, the error codes
+and the limits."""
 
 
 def http_reference() -> Iterator[str]:
