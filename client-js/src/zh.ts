@@ -1,4 +1,4 @@
-/** Error messages in Simplified Chinese (SPEC S470). A separate entry point, so that the core does not grow. */
+/** Error messages in Simplified Chinese. A separate entry point, so that the core does not grow. */
 
 /** A thrown error, a rejection, `status.error` or a validation error. */
 export interface ErrorLike {

@@ -1,4 +1,4 @@
-/** The row digest (SPEC L6): a number that is equal for equal rows, regardless of the order in which they were written. */
+/** The row digest: a number that is equal for equal rows, regardless of the order in which they were written. */
 import { sha256 } from '@noble/hashes/sha2.js';
 import { quoted } from '../src/capture/quote-sql.js';
 import { readTables } from '../src/capture/tables.js';

@@ -40,9 +40,11 @@ NAVIGATION = {
         "docs/contract.md": ("Contract", "数据契约"),
         f"{CLIENT_REFERENCE}README.md": ("Client API", "客户端 API"),
         HTTP: ("HTTP API", "HTTP API"),
+        "docs/protocol.md": ("Protocol", "协议"),
         COMMANDS: ("Command line", "命令行"),
         "server/dbapi/README.md": ("Python driver", "Python 驱动"),
-        "server/SPEC.md": ("Glossary and rules", "术语与规则"),
+        "server/SPEC.md": ("Glossary and server rules", "术语与服务器规则"),
+        "client-js/SPEC.md": ("Client rules", "客户端规则"),
     },
     ("Project", "关于项目"): {
         "demo/README.md": ("Demo", "演示"),

@@ -20,6 +20,7 @@ CHECKS = (
     conventions.folders_of_tests,
     conventions.demo_texts,
     spec_rules.rule_numbers,
+    spec_rules.rule_lengths,
     spec_rules.rules_of_tests,
     spec_rules.references_to_rules,
     pages.links,

@@ -1,4 +1,4 @@
-"""Every numbered rule of server/SPEC.md has a test, and tests and comments name only existing rules."""
+"""The rules in the two SPEC.md files are short, numbered in order and tested, and only existing ones are named."""
 
 from __future__ import annotations
 
@@ -8,11 +8,13 @@ from collections.abc import Iterator
 from scripts.lint.conventions import EVERYWHERE
 from scripts.lint.sources import Sources
 
-SPEC = r"server/SPEC\.md"
-RULE = r"^- \*\*([A-Z]\d+)\*\* \S"
+SPEC = r"(server|client-js)/SPEC\.md"
+#: A rule's number and its text, which may continue on indented lines.
+RULE = r"^- \*\*([A-Z]\d+)\*\* (.+(?:\n +\S.*)*)"
+MAX_WORDS = 35
 IDS = r"[A-Z]\d+(?:[,;] ?[A-Z]\d+)*"
-#: The comment after a test's signature, which may span several lines.
-PYTHON_TEST = r"^ *(?:async )?def test_\w+\([^)]*\)[^:\n]*:\s*# (.*)"
+#: The comment at the end of a test's signature, or a list of rules in the next line.
+PYTHON_TEST = rf"^ *(?:async )?def test_\w+\([^)]*\)[^:\n]*:(?: +|\n +(?=# {IDS}$))# (.*)"
 #: The end of a title: `it('... (S1, S2)'`.
 TYPESCRIPT_TEST = rf"\(({IDS})\)['\"`]"
 #: A reference in a comment or docstring: to rules, or to the letter of a section.
@@ -20,17 +22,28 @@ REFERENCE = r"\bSPEC\b(?!\.md)[:,]? ?((?:[A-Z]\d*(?!\w)(?:, | to | and |))*)"
 
 
 def rule_numbers(sources: Sources) -> Iterator[str]:
-    seen = set()
+    """Each section has a letter of its own, in both files together, and counts its rules from 1."""
+    sections = set()
     section = ""
-    for place, match in sources.search(SPEC, rf"{RULE}|^## (.)"):
-        rule, heading = match.groups()
+    count = 0
+    for place, match in sources.search(SPEC, rf"{RULE}|^## ([A-Z]):"):
+        rule, _, heading = match.groups()
         if heading:
+            if heading in sections:
+                yield f"{place}: there is another section {heading}; choose a free letter"
+            sections.add(heading)
             section = heading
-        elif rule in seen:
-            yield f"{place}: there is another rule {rule}; choose a free number"
-        elif rule[0] != section:
-            yield f"{place}: move {rule} to section {rule[0]}"
-        seen.add(rule)
+            count = 0
+        else:
+            count += 1
+            if rule != f"{section}{count}":
+                yield f"{place}: {rule} must be {section}{count}; number the rules of a section in order, without gaps"
+
+
+def rule_lengths(sources: Sources) -> Iterator[str]:
+    for place, match in sources.search(SPEC, RULE):
+        if (words := len(match[2].split())) > MAX_WORDS:
+            yield f"{place}: {match[1]} has {words} words; state one claim in at most {MAX_WORDS}"
 
 
 def rules_of_tests(sources: Sources) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""Follow and write projects from within the application that embeds the server, without a socket (SPEC Q20).
+"""Follow and write projects from within the application that embeds the server, without a socket (SPEC W14).
 
 Everything runs on the event loop of the running server.
 """

@@ -1,4 +1,4 @@
-"""Check that backup storage works and that its projects can be restored (SPEC A12, A13). Blocking."""
+"""Check that backup storage works and that its projects can be restored (SPEC A9). Blocking."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Decide which snapshots to remove from a backup (SPEC A9). Pure logic; removes nothing."""
+"""Decide which snapshots to remove from a backup (SPEC A8). Pure logic; removes nothing."""
 
 from __future__ import annotations
 

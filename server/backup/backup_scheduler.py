@@ -1,4 +1,4 @@
-"""Schedule backups and track what the backup contains (SPEC A2). Event loop's thread.
+"""Schedule backups and track what the backup contains (SPEC A1). Event loop's thread.
 
 `backup_worker.py` does the work. After a start, or when this cluster node becomes the leader, the state of the backup
 is unknown, so every project is checked once; closed projects are not opened for this. The catalog is uploaded first: if

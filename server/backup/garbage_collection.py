@@ -1,4 +1,4 @@
-"""Remove unreferenced objects from a backup (SPEC A10). Blocking.
+"""Remove unreferenced objects from a backup (SPEC A7, A8). Blocking.
 
 Unreferenced objects are recorded first, and removed by the next run if they are still unreferenced. This gives a
 restore in progress a day to finish. Objects written recently, by the storage's clock, are kept because they may be

@@ -1,4 +1,4 @@
-"""Restore a project's files from a backup to a separate folder (SPEC A6, A7). Blocking.
+"""Restore a project's files from a backup to a separate folder (SPEC A3). Blocking.
 
 The complete log is restored first, verifying the digest of each entry. The rows come from the newest snapshot within
 the log, followed by the entries after it. If a snapshot is damaged, restoring takes longer, using an older snapshot or

@@ -1,4 +1,4 @@
-"""Restore a whole data directory from a backup (SPEC A11): each project as of the same time, then the catalog.
+"""Restore a whole data directory from a backup (SPEC A5): each project as of the same time, then the catalog.
 Blocking.
 
 The catalog is put in place last. Until then the directory is incomplete, and running the command again starts over.

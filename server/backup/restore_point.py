@@ -1,4 +1,4 @@
-"""Cut a log at the version or time to restore (SPEC A7). Does no I/O.
+"""Cut a log at the version or time to restore (SPEC A3). Does no I/O.
 
 A version may lie within a group commit, and an entry may be stored in several parts. Entries are therefore read whole,
 and the last one is re-encoded without the later commits.

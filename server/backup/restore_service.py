@@ -1,4 +1,4 @@
-"""Restore projects on a running server (SPEC A6, A8). The backup process creates the files, and the catalog
+"""Restore projects on a running server (SPEC A3, A4). The backup process creates the files, and the catalog
 creates a project from them.
 
 Use on the event loop's thread.

@@ -1,4 +1,4 @@
-"""Upload a project's log and newest snapshot to the backup (SPEC A2, A3). Blocking; reads files that the server has
+"""Upload a project's log and newest snapshot to the backup (SPEC A1, A10). Blocking; reads files that the server has
 open.
 
 The order matters: first chunks, then the objects that refer to them, then `project.json`. After an interruption, the

@@ -1,4 +1,4 @@
-"""Verifies the logs, databases, snapshots and chunks of a data directory (SPEC I18). Read-only; repairs nothing."""
+"""Verifies the logs, databases, snapshots and chunks of a data directory (SPEC L10). Read-only; repairs nothing."""
 
 from __future__ import annotations
 

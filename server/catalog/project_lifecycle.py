@@ -1,4 +1,4 @@
-"""Decides when projects are opened and closed: a state machine without I/O, clock or tasks (SPEC L19 to L24).
+"""Decides when projects are opened and closed: a state machine without I/O, clock or tasks (SPEC L15).
 
     closed ──used──▶ opening ──▶ open ──idle, evicted, stopped, deleted──▶ closing ──▶ closed
                        │  ▲                                                   │

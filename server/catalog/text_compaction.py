@@ -158,7 +158,7 @@ class TextCompaction(LogFollower):
         await asyncio.to_thread(self._processes.close)
 
     async def flush(self, project: Project) -> None:
-        """Write all typing to its properties now, before the project is copied (SPEC Y626). Works on any node.
+        """Write all typing to its properties now, before the project is copied (SPEC Y4). Works on any node.
 
         A project on a full disk can still be copied: that is only logged. Otherwise, raises Unavailable or Rejected.
         """

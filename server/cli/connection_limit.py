@@ -1,4 +1,4 @@
-"""Limits the connections of a server, so that they leave file descriptors and memory for projects (SPEC W760, W940)."""
+"""Limits the connections of a server, so that they leave file descriptors and memory for projects (SPEC W10)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Entries that the cluster has committed for one project and its files do not have yet (SPEC K51).
+"""Entries that the cluster has committed for one project and its files do not have yet.
 
 The port's thread adds entries; the project's worker applies them in order. An entry stays queued until it is written,
 so a full disk loses nothing.

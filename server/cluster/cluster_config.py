@@ -1,4 +1,4 @@
-"""The cluster configuration of a node: the cluster's id and key, and the addresses of its nodes (SPEC K58).
+"""The cluster configuration of a node: the cluster's id and key, and the addresses of its nodes.
 
 A TOML file. All nodes share it, except for `node`:
 

@@ -1,7 +1,7 @@
 """The replicator of a cluster node: proposes entries through Raft and queues committed entries per project.
 
 Every node receives the same records in the same order and checks each against the position of its project's log. The
-leader finds its own proposals in the same queue as a follower, after everything committed before them (SPEC K51).
+leader finds its own proposals in the same queue as a follower, after everything committed before them.
 """
 
 from __future__ import annotations

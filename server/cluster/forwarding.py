@@ -1,4 +1,4 @@
-"""Forwards mutations to the leader and returns the outcome once this node has applied it (SPEC K56).
+"""Forwards mutations to the leader and returns the outcome once this node has applied it (SPEC K4).
 
 After a lost or late answer or a change of leader, the mutation is sent again with the same id. If it has none, the
 client gets `unknown`, never a false failure. Event loop's thread.

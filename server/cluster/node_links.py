@@ -1,4 +1,4 @@
-"""Requests and notifications between cluster nodes, over one websocket in each direction (SPEC K57).
+"""Requests and notifications between cluster nodes, over one websocket in each direction (SPEC K19).
 
 The websocket carries TLS (peer_tls.py), in which a frame is msgpack (node_messages.py). Requests from one
 node reach another in order. Event loop's thread.
@@ -40,7 +40,7 @@ from .raft_port import Member
 
 logger = logging.getLogger(__name__)
 
-#: Largest frame in bytes. A mutation has at most 32 MiB as JSON (SPEC M28), and a short number such as `0.5` takes
+#: Largest frame in bytes. A mutation has at most 32 MiB as JSON (SPEC M15), and a short number such as `0.5` takes
 #: more than twice as many bytes in a frame.
 MAX_FRAME = 128 << 20
 #: The same with the overhead of TLS, which is 22 bytes for each 16 KiB.

@@ -1,4 +1,4 @@
-"""Mutual TLS 1.3 between nodes, with a certificate that is derived from the cluster key (SPEC K14, K15, K57).
+"""Mutual TLS 1.3 between nodes, with a certificate that is derived from the cluster key (SPEC K19).
 
 Every node computes the same self-signed certificate and trusts no other, so there is nothing to distribute or renew.
 TLS runs on memory buffers: the callers own the sockets, and limit those that have not authenticated yet.

@@ -1,4 +1,4 @@
-"""Batches proposed entries: entries that wait at the same time share one Raft record (SPEC K50).
+"""Batches proposed entries: entries that wait at the same time share one Raft record.
 
 Entries larger than a record have a queue of their own. Their parts take turns and few are in flight, so that an entry
 of 100,000 rows does not delay the writes of other projects.

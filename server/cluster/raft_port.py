@@ -22,7 +22,7 @@ from ..common.errors import NotProcessed
 #: was lost after it was appended, so it may still be delivered later.
 Proposal = Literal["committed", "not_leader", "unknown"]
 
-#: Maximum size of one record in bytes. Larger entries are split (SPEC K52).
+#: Maximum size of one record in bytes. Larger entries are split.
 RECORD_LIMIT = 1 << 20
 
 

@@ -1,4 +1,4 @@
-"""The format of a record in the cluster's log: a batch of entries from several projects (SPEC K50).
+"""The format of a record in the cluster's log: a batch of entries from several projects.
 
 msgpack `[format, [item, ...]]`. Each item is one log record together with the log position it is based on. It applies
 only to a log at exactly that position, so every node makes the same decision.

@@ -1,4 +1,4 @@
-"""Decides by majority which replicas of a project are correct, from their digests after the same entry (SPEC K70)."""
+"""Decides by majority which replicas of a project are correct, from their digests after the same entry (SPEC K13)."""
 
 from __future__ import annotations
 

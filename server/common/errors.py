@@ -27,7 +27,7 @@ class ShareliteError(Exception):
 
 
 class Rejected(ShareliteError):
-    """The mutation was rejected. Unless the id itself was rejected (SPEC M19, M24), this is its recorded outcome."""
+    """The mutation was rejected. Unless the id itself was rejected (SPEC M4, M5), this is its recorded outcome."""
 
     def __init__(self, code: str, message: str, errors: tuple[ValidationError, ...] = ()) -> None:
         self.code = code

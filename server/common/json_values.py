@@ -1,4 +1,4 @@
-"""Encodes SQLite values as JSON, and decodes values and commits (SPEC W30).
+"""Encodes SQLite values as JSON, and decodes values and commits (docs/protocol.md).
 
 NULL, text and most numbers are plain JSON. Three forms cover the rest: `{"$i": "..."}` is an integer beyond 2^53,
 `{"$r": 3}` a REAL with an integral value in a column without a fixed type, `{"$b": "<base64>"}` a blob.

@@ -200,7 +200,7 @@ class Mutation(Struct, frozen=True):
 
 
 class Rejection(Struct, frozen=True):
-    """Why a mutation was rejected: an error code (SPEC M), a message, and the invalid values."""
+    """Why a mutation was rejected: an error code (docs/protocol.md), a message, and the invalid values."""
 
     code: str
     message: str
@@ -316,7 +316,7 @@ class Commit(Struct, frozen=True):
 
 
 class EncodedCommit(Struct, frozen=True, gc=False):
-    """A commit in its final encoding, which the log and all subscribers share (SPEC W: commit).
+    """A commit in its final encoding, which the log and all subscribers share.
 
     `digest` is the log digest after its entry, as used in cursors (`sync/log/project_log.py`); empty until the entry is
     logged.

@@ -25,7 +25,7 @@ Verb = Literal["begin", "commit", "rollback"]
 
 
 class TransactionCommand(NamedTuple):
-    """A statement that begins or ends a transaction. `mode`: see SPEC Q."""
+    """A statement that begins or ends a transaction. `mode`: see server/sql/README.md."""
 
     verb: Verb
     mode: str = "deferred"

@@ -124,7 +124,7 @@ def untrusted(host: str, problem: BaseException | None) -> Untrusted | None:
 
 
 def error_from_answer(message: Mapping[str, Any]) -> DatabaseError:
-    """Convert an answer with an `error` (SPEC Q) to an exception. Unknown codes become an OperationalError."""
+    """Convert an answer with an `error` to an exception. Unknown codes become an OperationalError."""
     error = message["error"]
     kind = CLASSES.get(error["code"], OperationalError)
     errors = [_with_decoded_key(each) for each in error.get("errors") or ()]

@@ -1,6 +1,6 @@
 """Changefeed client: `async for commit in sharelite.feed("sharelite://.../project", after=v)`.
 
-Reads the server-sent events of `GET .../commits` (SPEC W13): commits only, without presence.
+Reads the server-sent events of `GET .../commits` (SPEC F1): commits only, without presence.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Converts parameters to JSON and results to Python values, without loss (SPEC W30, Q1)."""
+"""Converts parameters to JSON and results to Python values, without loss (SPEC Q1)."""
 
 from __future__ import annotations
 

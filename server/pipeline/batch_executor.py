@@ -218,7 +218,7 @@ class BatchExecutor:
 
 
 def _first_change_after(stamp: str, changes: Sequence[ContractChange], current: str) -> int | None:
-    """Index of the change that replaced the contract of a push (SPEC M612): `len(changes)` for the current contract,
+    """Index of the change that replaced the contract of a push (SPEC C13): `len(changes)` for the current contract,
     None for an unknown one."""
     digest, _, since = stamp.partition("@")
     found = None

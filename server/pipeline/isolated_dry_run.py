@@ -1,4 +1,4 @@
-"""The dry run of SQL from clients and of stored triggers, inside a query process (SPEC Q640).
+"""The dry run of SQL from clients and of stored triggers, inside a query process (SPEC Q7).
 
 A dry run never commits, so its process can be killed at any time. The server gets the captured changes and applies them
 like those of any other mutation.

@@ -1,4 +1,4 @@
-"""Repairs a damaged log.db on a single node by rebuilding it from its entries (SPEC L212 to L215).
+"""Repairs a damaged log.db on a single node by rebuilding it from its entries (SPEC L7).
 
 The entries are read without page checksums, because their digests show exactly which ones are sound. A flipped bit
 then costs one entry instead of a page or a whole table. An entry that cannot be read becomes a placeholder with the

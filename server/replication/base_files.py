@@ -1,4 +1,4 @@
-"""Distributes base files, the imported databases that logs continue from, between nodes (SPEC K68).
+"""Distributes base files, the imported databases that logs continue from, between nodes (SPEC K4).
 
 They are not sent through Raft. Before a log refers to a base file, a majority of the nodes has fetched and synced it;
 the other nodes fetch it when that entry arrives.

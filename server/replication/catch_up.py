@@ -1,4 +1,4 @@
-"""Lets the journal discard synced entries, and fetches missing entries from other nodes (SPEC K61, K62).
+"""Lets the journal discard synced entries, and fetches missing entries from other nodes (SPEC K10).
 
 A node that was offline for long, or is empty, fetches ranges of each project's log and applies them like any other
 entry. Event loop's thread.

@@ -1,4 +1,4 @@
-"""Detects and repairs replicas that differ between nodes (SPEC K70 to K73).
+"""Detects and repairs replicas that differ between nodes (SPEC K13, K14).
 
 Each entry states its proposer's digests of rows and log. On a mismatch, all nodes compare their digests and the
 majority decides. A replica in the minority is taken out of service and fetched from correct nodes, and its node gives

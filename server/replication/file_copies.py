@@ -1,4 +1,4 @@
-"""Copies a project's files from another node if replaying its log would take longer (SPEC K62).
+"""Copies a project's files from another node if replaying its log would take longer (SPEC K10).
 
 Rows come as snapshot chunks and the log in ranges; both are checked. They are assembled under temporary names, so an
 interrupted copy resumes, and `log.db` is moved last because its presence makes the project exist. The log stays

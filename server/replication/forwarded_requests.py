@@ -1,4 +1,4 @@
-"""Forwards an HTTP request to the leader over the links between nodes (SPEC K56).
+"""Forwards an HTTP request to the leader over the links between nodes (SPEC K4).
 
 The node that received the request authenticates the client. The leader trusts it, because clients cannot reach these
 links.

@@ -1,4 +1,4 @@
-"""Determines a node's identity before its Raft process starts (SPEC K67).
+"""Determines a node's identity before its Raft process starts (SPEC K10, K12).
 
 A node without a journal may be founding a cluster, joining one, or have lost its data. In the last case its votes and
 acknowledgements would count twice, so it asks the other nodes first and returns as a new member.

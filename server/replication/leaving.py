@@ -1,4 +1,4 @@
-"""Turns the last node of a cluster into a standalone server (SPEC K92). Blocks; the server must be stopped."""
+"""Turns the last node of a cluster into a standalone server (SPEC K20). Blocks; the server must be stopped."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Adds, registers and removes cluster members, and detects that this node was removed (SPEC K17, K67)."""
+"""Adds, registers and removes cluster members, and detects that this node was removed (SPEC K10, K12)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Serves snapshots that only another node has, so a snapshot URL works on every node (SPEC K74).
+"""Serves snapshots that only another node has, so a snapshot URL works on every node (SPEC K9).
 
 The manifest is cached in memory, and chunks are fetched when they are read. Both are checked against the hash in the
 URL. Event loop's thread.

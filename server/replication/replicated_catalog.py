@@ -1,4 +1,4 @@
-"""Applies catalog changes made on other nodes: projects, contracts and nodes (SPEC K55).
+"""Applies catalog changes made on other nodes: projects, contracts and nodes (SPEC K4).
 
 Nodes learn about projects from the commits of the catalog. Entries for a project are applied once the catalog includes
 that project. Event loop's thread.

@@ -1,7 +1,7 @@
-"""Copies the snapshots that the leader publishes, so that their URLs outlive it (SPEC K76).
+"""Copies the snapshots that the leader publishes, so that their URLs outlive it (SPEC K9).
 
 Only chunks that this node lacks are fetched. A failed copy is not fatal: `peer_snapshots.py` serves the URL from
-another node, and the next snapshot is copied again. Chunks that a reader finds damaged are fetched again (SPEC I17).
+another node, and the next snapshot is copied again. Chunks that a reader finds damaged are fetched again (SPEC I2).
 Event loop's thread.
 """
 

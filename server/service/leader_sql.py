@@ -1,4 +1,4 @@
-"""SQL that a follower has the leader run: changes of tables, and the transactions of connections (SPEC K56, Q21).
+"""SQL that a follower has the leader run: changes of tables, and the transactions of connections (SPEC K4).
 
 The follower has authenticated the caller, and passes the identity on over the links between nodes, which clients cannot
 reach. The leader answers in `follower_requests.py`, and checks access again.

@@ -47,7 +47,7 @@ class ProjectStatus(NamedTuple):
 
 class ProjectAccess:
     """Each action checks the rights that the caller has at that moment, because a project can be renamed or deleted
-    while a request arrives or a connection is open (SPEC P360). Denied actions raise as `require`.
+    while a request arrives or a connection is open (SPEC P9). Denied actions raise as `require`.
 
     A connection replaces `identity` when its client sends a new token.
     """

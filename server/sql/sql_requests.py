@@ -1,4 +1,4 @@
-"""Decodes SQL requests from JSON (SPEC Q)."""
+"""Decodes SQL requests from JSON (docs/protocol.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Encodes the results of SQL statements as JSON (SPEC Q): whole responses, or one line per row.
+"""Encodes the results of SQL statements as JSON (docs/protocol.md): whole responses, or one line per row.
 
 Runs on the thread that reads the rows, to keep the event loop free.
 """

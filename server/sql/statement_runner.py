@@ -55,7 +55,7 @@ TRIGGERS = "SELECT sql FROM main.sqlite_schema WHERE type='trigger'"
 
 
 class RecursiveTriggers:
-    """Sets `recursive_triggers` on one connection, where it is on at first (SPEC Q19).
+    """Sets `recursive_triggers` on one connection, where it is on at first (SPEC Q15).
 
     By default, stored triggers do not fire recursively, and existing databases rely on that: a trigger that stores the
     time of a change updates the row that fired it. But SQLite reports rows deleted by REPLACE to triggers, and so to

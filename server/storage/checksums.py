@@ -1,4 +1,4 @@
-"""Checksums of database pages (SPEC L210). Reading a damaged page raises an error instead of returning wrong data.
+"""Checksums of database pages (SPEC L6). Reading a damaged page raises an error instead of returning wrong data.
 
 SQLite's `cksumvfs` extension (https://sqlite.org/cksumvfs.html) stores a checksum in the last 8 bytes of each page of
 the main file and verifies it on reads. Pages in the write-ahead log have the log's own checksum instead, from which the

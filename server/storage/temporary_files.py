@@ -1,4 +1,4 @@
-"""Limits the temporary files of a connection: sorted rows, savepoints and captured changes (SPEC Q644).
+"""Limits the temporary files of a connection: sorted rows, savepoints and captured changes (SPEC Q7).
 
 SQLite has no limit for them, and the limits of the operating system apply to single files.
 """

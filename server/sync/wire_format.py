@@ -1,4 +1,4 @@
-"""The JSON format of mutations and commits (SPEC W30).
+"""The JSON format of mutations and commits (docs/protocol.md).
 
 Values are JSON null, strings and numbers, with three special forms: `{"$i": "..."}` for integers beyond 2^53, `{"$r":
 3}` for a REAL with an integral value in an ANY column, `{"$b": "<base64>"}` for blobs. Mutations carry row values,

@@ -70,8 +70,8 @@ def read_rows(
 ) -> list[DocumentRow]:
     """Convert and validate a document. Without `table`, it contains a whole project. Parents come first.
 
-    `op` is `i` to insert rows, or `s` to also update existing ones (SPEC J25). `progress` receives the number of
-    validated rows. Rows that are inserted into one table get a key if they have none (J702). Raises InvalidDocument.
+    `op` is `i` to insert rows, or `s` to also update existing ones (SPEC J7). `progress` receives the number of
+    validated rows. Rows that are inserted into one table get a key if they have none. Raises InvalidDocument.
     """
     errors: list[DocumentError] = []
     reader = _DocumentReader(contract, op, keys, decimal, errors)

@@ -45,13 +45,13 @@ def record_requests(page: Page) -> list[str]:
     return requests
 
 
-def test_store_and_viewer_default_to_the_server_of_the_page(below: str, open_window: Open) -> None:  # V230
+def test_store_and_viewer_default_to_the_server_of_the_page(below: str, open_window: Open) -> None:  # W13
     made = httpx.post(f"{below}v1/projects", json={"name": "Below a path", "contract": LIST})
     page: Page = open_window(f"{below}healthz")
     assert page.evaluate(OPEN.replace("'./", f"'{below}"), made.json()["id"]) == ["written", "written"]
 
 
-def test_redirects_and_locations_work_behind_a_proxy(below: str) -> None:  # W232
+def test_redirects_and_locations_work_behind_a_proxy(below: str) -> None:  # W13
     with httpx.Client(base_url=below, follow_redirects=True) as http:
         made = http.post("v1/projects", json={"name": "Located", "contract": LIST})
         assert http.get(made.url.join(made.headers["location"])).json()["name"] == "Located"
@@ -60,7 +60,7 @@ def test_redirects_and_locations_work_behind_a_proxy(below: str) -> None:  # W23
             assert (answer.status_code, str(answer.url).startswith(below)) == (200, True)
 
 
-def test_console_and_demo_load_nothing_from_other_hosts(below: str, open_window: Open) -> None:  # V230
+def test_console_and_demo_load_nothing_from_other_hosts(below: str, open_window: Open) -> None:  # W15
     for address, asks in (("", "v1/projects"), ("demo/", "v1/projects?name=World")):
         page = open_window(f"{below}healthz")
         requests = record_requests(page)

@@ -70,7 +70,7 @@ class HeldRequest:
         self._page.unroute_all(behavior="wait")
 
 
-def test_the_console_names_restores_and_forks_a_version(server: RunningServer, open_window: Open) -> None:  # H18
+def test_the_console_names_restores_and_forks_a_version(server: RunningServer, open_window: Open) -> None:  # N5
     project = write(server, server.create("Quay", NOTES), a="one", b="two")
     page = open_window(f"{server.url}/#/projects/{project}/history?version=2")
     commits = page.locator(".commits li")
@@ -97,7 +97,7 @@ def test_the_console_names_restores_and_forks_a_version(server: RunningServer, o
     expect(column(page, "text")).to_have_text(["one", "two"])
 
 
-def test_the_console_merges_a_fork(server: RunningServer, open_window: Open) -> None:  # H21, H22
+def test_the_console_merges_a_fork(server: RunningServer, open_window: Open) -> None:  # H9, H10
     origin = write(server, server.create("Harbour", NOTES), a="one")
     fork = server.request("POST", "/v1/projects", {"name": "Harbour B", "from": {"project": origin}})[1]["id"]
     write(server, origin, a="two")
@@ -118,7 +118,7 @@ def test_the_console_merges_a_fork(server: RunningServer, open_window: Open) -> 
 
 def test_the_console_creates_changes_and_deletes_a_project(
     server: RunningServer, open_window: Open, tmp_path: Path
-) -> None:  # W41, N7
+) -> None:
     page = open_window(server.url)
     button(page, "New project").click()
     name = page.get_by_label("Name", exact=True)
@@ -156,7 +156,7 @@ def test_the_console_creates_changes_and_deletes_a_project(
     expect(page.get_by_text("No projects yet")).to_be_visible()
 
 
-def test_the_list_keeps_the_focus_and_the_filter(server: RunningServer, open_window: Open) -> None:  # W41
+def test_the_list_keeps_the_focus_and_the_filter(server: RunningServer, open_window: Open) -> None:
     server.create("Plan B", NOTES)
     page = open_window(server.url)
     page.get_by_label("Filter by name").fill("plan")
@@ -167,7 +167,7 @@ def test_the_list_keeps_the_focus_and_the_filter(server: RunningServer, open_win
     expect(page.get_by_role("link", name="Plan B")).to_be_focused()
 
 
-def test_a_late_error_does_not_appear_in_another_dialog(server: RunningServer, open_window: Open) -> None:  # W41
+def test_a_late_error_does_not_appear_in_another_dialog(server: RunningServer, open_window: Open) -> None:
     page = open_window(server.url)
     held = HeldRequest(page, "**/v1/projects", "a/b")
     button(page, "New project").click()
@@ -182,7 +182,7 @@ def test_a_late_error_does_not_appear_in_another_dialog(server: RunningServer, o
     expect(page.locator("dialog [role=alert]")).to_have_count(0)
 
 
-def test_a_late_history_does_not_appear_in_another_project(server: RunningServer, open_window: Open) -> None:  # W41
+def test_a_late_history_does_not_appear_in_another_project(server: RunningServer, open_window: Open) -> None:
     slow = write(server, server.create("Slow", NOTES), a="one", b="two")
     write(server, server.create("Fast", NOTES), c="three")
     page = open_window(server.url)
@@ -195,7 +195,7 @@ def test_a_late_history_does_not_appear_in_another_project(server: RunningServer
     assert page.locator(".commits li code").all_inner_texts() == ["v2", "v1"]
 
 
-def test_a_merge_has_the_source_whose_preview_is_shown(server: RunningServer, open_window: Open) -> None:  # W41
+def test_a_merge_has_the_source_whose_preview_is_shown(server: RunningServer, open_window: Open) -> None:
     origin = server.create("Origin", NOTES)
     slow, fast = (
         server.request("POST", "/v1/projects", {"name": name, "from": {"project": origin}})[1] for name in "SF"
@@ -218,9 +218,7 @@ def test_a_merge_has_the_source_whose_preview_is_shown(server: RunningServer, op
     expect(page.locator("ins")).to_have_text(["three"])
 
 
-def test_a_late_deletion_does_not_close_the_dialog_of_another_project(
-    server: RunningServer, open_window: Open
-) -> None:  # W41
+def test_a_late_deletion_does_not_close_the_dialog_of_another_project(server: RunningServer, open_window: Open) -> None:
     slow = server.create("Slow", NOTES)
     server.create("Other", NOTES)
     page = open_window(f"{server.url}/#/projects/{slow}/settings")
@@ -236,7 +234,7 @@ def test_a_late_deletion_does_not_close_the_dialog_of_another_project(
     assert page.get_by_role("dialog", name="Delete “Other”?").locator(".primary").is_disabled()
 
 
-def test_a_new_project_gets_its_tables_from_sql(server: RunningServer, open_window: Open) -> None:  # Q17, N3, N7
+def test_a_new_project_gets_its_tables_from_sql(server: RunningServer, open_window: Open) -> None:  # Q13, N3
     page = open_window(server.url)
     button(page, "New project").click()
     page.get_by_label("Name", exact=True).fill("Shop")
@@ -262,7 +260,7 @@ def test_a_new_project_gets_its_tables_from_sql(server: RunningServer, open_wind
     expect(page.get_by_role("alert")).to_have_count(0)
 
 
-def test_the_console_shows_the_backup(server: RunningServer, open_window: Open) -> None:  # N7
+def test_the_console_shows_the_backup(server: RunningServer, open_window: Open) -> None:
     write(server, server.create("Saved", NOTES), a="one")
     page = open_window(f"{server.url}/#/server")
     expect(page.get_by_label("Cluster")).to_contain_text("This server runs alone")
@@ -270,7 +268,7 @@ def test_the_console_shows_the_backup(server: RunningServer, open_window: Open) 
 
 
 @pytest.mark.long
-def test_the_console_shows_a_node_that_is_cut_off(open_window: Open, tmp_path: Path) -> None:  # N7
+def test_the_console_shows_a_node_that_is_cut_off(open_window: Open, tmp_path: Path) -> None:
     with in_process_cluster(tmp_path) as cluster:
         page = open_window(f"{cluster['a'].url}/#/server")
         expect(page.locator(".node")).to_contain_text(["a · leader", "b · follower", "c · follower"])
@@ -282,7 +280,7 @@ def test_the_console_shows_a_node_that_is_cut_off(open_window: Open, tmp_path: P
         page.close()
 
 
-def test_an_edit_is_sent_when_a_lost_server_is_back(server: RunningServer, open_window: Open) -> None:  # W18, N2
+def test_an_edit_is_sent_when_a_lost_server_is_back(server: RunningServer, open_window: Open) -> None:  # N2
     project = write(server, server.create("Pier", NOTES), a="one")
     page = open_window(f"{server.url}/#/projects/{project}")
     page.locator("[aria-readonly=false]").first.wait_for()

@@ -139,7 +139,7 @@ def test_rows_are_sorted_filtered_searched_and_linked(library: Project) -> None:
     expect(column(page, "title")).to_have_text(["呐喊"])
 
 
-def test_a_cell_is_edited_validated_and_undone_with_the_keyboard(library: Project) -> None:  # N2, N8
+def test_a_cell_is_edited_validated_and_undone_with_the_keyboard(library: Project) -> None:  # N2, N6
     page = library.open()
     button(page, "Add row").focus()
     for key in ("Tab", "ArrowDown", *["ArrowRight"] * 4):
@@ -232,7 +232,7 @@ def test_a_form_shows_conflicts_and_saves_only_its_changes(library: Project) -> 
     assert library.sql("SELECT title, stock, author FROM book WHERE id = 'a'") == [["Emma II", 3, "lu"]]
 
 
-def test_changes_of_other_users_appear(library: Project) -> None:  # N3, N7
+def test_changes_of_other_users_appear(library: Project) -> None:  # N3
     page = library.open("rita")
     library.sql("INSERT INTO book(id, title) VALUES ('d', 'Sanditon')", "DELETE FROM book WHERE id < 'c'")
     expect(column(page, "title")).to_have_text(["Persuasion", "Sanditon"])
@@ -243,7 +243,7 @@ def test_changes_of_other_users_appear(library: Project) -> None:  # N3, N7
     expect(page.locator("article").first.locator("td")).to_have_text(["stock", "12", "5"])
 
 
-def test_versions_are_compared_and_rows_restored(library: Project) -> None:  # N6
+def test_versions_are_compared_and_rows_restored(library: Project) -> None:  # N5
     library.sql("UPDATE book SET stock = 4 WHERE id = 'b'")
     library.sql("DELETE FROM book WHERE id = 'a'")
     page = library.open()
@@ -326,7 +326,7 @@ def test_unusual_keys_and_values_are_kept_apart(server: ServerThread, open_windo
     expect(column(page, "text")).to_have_text(["50%"])
 
 
-def test_a_key_is_changed_with_its_lists_and_references(library: Project) -> None:  # N10
+def test_a_key_is_changed_with_its_lists_and_references(library: Project) -> None:
     page = library.open()
     edit(page, "book/a/id", "b")
     expect(page.get_by_role("alert")).to_be_visible()
@@ -341,7 +341,7 @@ def test_a_key_is_changed_with_its_lists_and_references(library: Project) -> Non
     assert library.sql('SELECT "_parent.id" FROM "book.parts"') == [["z"], ["z"]]
 
 
-def test_a_reference_is_validated_against_rows_that_are_not_shown(library: Project) -> None:  # N2, N5
+def test_a_reference_is_validated_against_rows_that_are_not_shown(library: Project) -> None:  # N1, N2
     page = library.open()
     edit(page, "book/a/author", "missing")
     expect(page.get_by_role("alert")).to_contain_text("does not exist")
@@ -353,7 +353,7 @@ def test_a_reference_is_validated_against_rows_that_are_not_shown(library: Proje
     assert library.sql("SELECT author FROM book WHERE id = 'a'") == [["lu"]]
 
 
-def test_binary_values_are_uploaded_and_downloaded(server: ServerThread, open_window: Open) -> None:  # N10
+def test_binary_values_are_uploaded_and_downloaded(server: ServerThread, open_window: Open) -> None:
     books = table("id", id=TEXT, cover={**TEXT, "contentEncoding": "base64"})
     project = Project(server, open_window, server.project(contract={"type": "object", "properties": {"book": books}}))
     project.sql("INSERT INTO book(id, cover) VALUES ('a', zeroblob(100000))")
@@ -383,9 +383,7 @@ def test_binary_values_are_uploaded_and_downloaded(server: ServerThread, open_wi
     expect(column(page, "cover")).to_have_text(["260 B", "260 B"])
 
 
-def test_history_from_before_a_rename_is_browsed_and_restored(
-    server: ServerThread, open_window: Open
-) -> None:  # N6, N9
+def test_history_from_before_a_rename_is_browsed_and_restored(server: ServerThread, open_window: Open) -> None:  # N5
     def push(**tables: Any) -> None:
         assert server.http.put("/v1/contracts/novel", json={"type": "object", "properties": tables}).status_code == 201
 
@@ -434,7 +432,7 @@ OVERFLOWS = "[...document.querySelectorAll('html, main')].some((box) => box.scro
 )
 def test_pages_are_accessible_and_fit(
     library: Project, switches: tuple[str, ...], width: int, title: str, error: str
-) -> None:  # N8
+) -> None:  # N6
     page = library.open("olga")
     page.set_viewport_size({"width": width, "height": 760})
     for name in switches:
@@ -454,7 +452,7 @@ def test_pages_are_accessible_and_fit(
     assert violations == []
 
 
-def test_the_routes_of_the_console_respect_access(library: Project) -> None:  # N9
+def test_the_routes_of_the_console_respect_access(library: Project) -> None:
     http = library.server.http
     path = f"/v1/projects/{library.id}"
     assert http.get("/v1/me").json() == {"user": "olga", "role": "owner", "can_create": True}
@@ -473,7 +471,7 @@ def test_the_routes_of_the_console_respect_access(library: Project) -> None:  # 
 @pytest.mark.long
 def test_a_million_rows_are_browsed_and_edited_without_loading_them(
     server: ServerThread, open_window: Open
-) -> None:  # N1, N5
+) -> None:  # N1
     books = table("id", id={"type": "integer"}, title=TITLE, stock=STOCK)
     project = Project(server, open_window, server.project(contract={"type": "object", "properties": {"book": books}}))
     for start in range(0, 1_000_000, 10_000):
@@ -516,7 +514,7 @@ def test_a_million_rows_are_browsed_and_edited_without_loading_them(
     assert page.evaluate(f"{received}.reduce((sum, entry) => sum + entry.decodedBodySize, 0)") < 1_000_000
 
 
-def test_rows_of_a_generated_contract_are_added_and_edited(server: ServerThread, open_window: Open) -> None:  # C801
+def test_rows_of_a_generated_contract_are_added_and_edited(server: ServerThread, open_window: Open) -> None:
     number = {"type": "number"}
     pivot = {"type": "object", "required": ["x"], "properties": {"x": number}}
     book = table(

@@ -1,4 +1,4 @@
-"""PROJ's database through the console: import by drag and drop, live edits by two users, export (SPEC J19)."""
+"""PROJ's database through the console: import by drag and drop, live edits by two users, export."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def drop(page: Page, name: str, content: bytes) -> None:
 
 def test_proj_db_is_imported_edited_in_two_windows_and_exported(
     server: RunningServer, open_window: Open, tmp_path: Path
-) -> None:  # J12, J19
+) -> None:  # J9
     expect.set_options(timeout=TIMEOUT)
     ada = open_window(server.url)
     bob = open_window(server.url)
@@ -87,7 +87,7 @@ def test_proj_db_is_imported_edited_in_two_windows_and_exported(
 
 def test_a_dropped_database_is_imported_and_other_files_are_rejected(
     server: RunningServer, open_window: Open, tmp_path: Path
-) -> None:  # J19
+) -> None:
     expect.set_options(timeout=TIMEOUT)
     page = open_window(server.url)
     drop(page, "sample.sqlite", database_bytes(tmp_path / "sample.db", SAMPLE))
@@ -98,9 +98,7 @@ def test_a_dropped_database_is_imported_and_other_files_are_rejected(
     expect(page.locator(".import [role=alert]")).to_contain_text("This is not a SQLite file")
 
 
-def test_a_spreadsheet_is_imported_and_exported(
-    server: RunningServer, open_window: Open, tmp_path: Path
-) -> None:  # J707, J803
+def test_a_spreadsheet_is_imported_and_exported(server: RunningServer, open_window: Open, tmp_path: Path) -> None:
     expect.set_options(timeout=TIMEOUT)
     page = open_window(server.url)
     drop(page, "sheet.db", database_bytes(tmp_path / "sheet.db", "CREATE TABLE t(id INTEGER PRIMARY KEY, a TEXT)"))
@@ -119,7 +117,7 @@ def test_a_spreadsheet_is_imported_and_exported(
     assert downloading.value.path().read_bytes() == "\ufeffid,a\r\n1,'=北京\r\n".encode()
 
 
-def test_each_form_of_an_export_is_downloaded(server: RunningServer, open_window: Open, tmp_path: Path) -> None:  # J19
+def test_each_form_of_an_export_is_downloaded(server: RunningServer, open_window: Open, tmp_path: Path) -> None:
     expect.set_options(timeout=TIMEOUT)
     page = open_window(server.url)
     drop(

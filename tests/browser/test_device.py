@@ -80,7 +80,7 @@ def shown_titles(page: Page) -> list[str]:
 
 
 @pytest.mark.parametrize("kind", HOSTS)
-def test_a_project_is_edited_across_restarts_of_the_browser_without_a_server(kind: str, tmp_path: Path) -> None:  # S371
+def test_a_project_is_edited_across_restarts_of_the_browser_without_a_server(kind: str, tmp_path: Path) -> None:  # B2
     with device_and_server(tmp_path, kind) as (device, server):
         with device.browser() as page:
             add(page, "online")
@@ -106,9 +106,7 @@ def test_a_project_is_edited_across_restarts_of_the_browser_without_a_server(kin
 
 
 @pytest.mark.parametrize("kind", HOSTS)
-def test_a_draft_and_undo_steps_are_kept_when_the_page_is_reloaded_or_closed(
-    kind: str, tmp_path: Path
-) -> None:  # S98, U7
+def test_a_draft_and_undo_steps_are_kept_when_the_page_is_reloaded_or_closed(kind: str, tmp_path: Path) -> None:  # B3
     with device_and_server(tmp_path, kind) as (device, _):
         with device.browser() as page:
             add(page, "a")
@@ -136,7 +134,7 @@ DRAG = """async () => {
 }"""
 
 
-def test_a_draft_is_shared_by_all_windows_of_a_user(tmp_path: Path) -> None:  # S400, S401, S402
+def test_a_draft_is_shared_by_all_windows_of_a_user(tmp_path: Path) -> None:  # B11
     with device_and_server(tmp_path) as (device, _), device.browser() as page:
         add(page, "a")
         page.wait_for_function("() => store.status.pending === 0")
@@ -160,7 +158,7 @@ def test_a_draft_is_shared_by_all_windows_of_a_user(tmp_path: Path) -> None:  # 
             assert shown_titles(window) == ["step 30"]
 
 
-def test_a_project_opens_on_a_full_device_and_keeps_edits_when_there_is_room(tmp_path: Path) -> None:  # S374
+def test_a_project_opens_on_a_full_device_and_keeps_edits_when_there_is_room(tmp_path: Path) -> None:  # B8
     with device_and_server(tmp_path) as (device, _), device.browser() as page:
         storage = page.context.new_cdp_session(page)
         add(page, "stored")
@@ -174,7 +172,7 @@ def test_a_project_opens_on_a_full_device_and_keeps_edits_when_there_is_room(tmp
 
 
 @pytest.mark.parametrize("kind", HOSTS)
-def test_status_says_that_edits_are_in_memory_if_the_files_were_deleted(kind: str, tmp_path: Path) -> None:  # S374
+def test_status_says_that_edits_are_in_memory_if_the_files_were_deleted(kind: str, tmp_path: Path) -> None:  # B8
     with device_and_server(tmp_path, kind) as (device, _), device.browser() as page:
         add(page, "stored")
         page.wait_for_function("() => store.status.pending === 0")
@@ -185,7 +183,7 @@ def test_status_says_that_edits_are_in_memory_if_the_files_were_deleted(kind: st
         assert shown_titles(page) == ["cleared", "stored"]
 
 
-def test_patterns_are_loaded_on_demand_and_checked_without_a_server(tmp_path: Path) -> None:  # C680, C690
+def test_patterns_are_loaded_on_demand_and_checked_without_a_server(tmp_path: Path) -> None:  # C6, S4
     has_engine = "() => performance.getEntriesByType('resource').some(({ name }) => name.endsWith('/patterns.js'))"
     contract = json.loads((ROOT / "contracts/todo.schema.json").read_text())
     contract["properties"]["todo"]["items"]["properties"]["title"]["pattern"] = "^(?!b)(a+)+$"

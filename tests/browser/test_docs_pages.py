@@ -20,7 +20,7 @@ def docs(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         yield f"{proxy}/team/docs"
 
 
-def test_pages_load_only_files_of_the_site_in_both_languages(docs: str, open_window: Open) -> None:  # W470
+def test_pages_load_only_files_of_the_site_in_both_languages(docs: str, open_window: Open) -> None:  # W15
     page = open_window("about:blank")
     requests: list[str] = []
     errors: list[str] = []
@@ -44,7 +44,7 @@ def test_pages_load_only_files_of_the_site_in_both_languages(docs: str, open_win
         ("zh/", "集群调整", "调整集群"),
     ],
 )
-def test_search_opens_the_section(docs: str, open_window: Open, folder: str, query: str, heading: str) -> None:  # W470
+def test_search_opens_the_section(docs: str, open_window: Open, folder: str, query: str, heading: str) -> None:
     page = open_window(f"{docs}/{folder}")
     page.keyboard.press("/")
     page.keyboard.insert_text(query)

@@ -1,4 +1,4 @@
-"""Files dropped on the demo: GeoJSON is added to the scene, a SQLite file becomes a new project (SPEC J20)."""
+"""Files dropped on the demo: GeoJSON is added to the scene, a SQLite file becomes a new project."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def commits_after(server: RunningServer, version: int) -> Any:
     return server.request("GET", f"/v1/projects/{project['id']}/commits?after={version}")[1]["commits"]
 
 
-def test_dropped_geojson_is_imported_as_one_commit(demo: RunningServer, open_window: Open) -> None:  # J20
+def test_dropped_geojson_is_imported_as_one_commit(demo: RunningServer, open_window: Open) -> None:
     expect.set_options(timeout=TIMEOUT)
     page = open_window(f"{demo.url}/demo/?engine=sqljs&user=Ada")
     status = page.get_by_test_id("status")
@@ -55,9 +55,7 @@ def test_dropped_geojson_is_imported_as_one_commit(demo: RunningServer, open_win
     }  # fmt: skip
 
 
-def test_the_scene_is_downloaded_as_a_plain_database(
-    demo: RunningServer, open_window: Open, tmp_path: Path
-) -> None:  # J20
+def test_the_scene_is_downloaded_as_a_plain_database(demo: RunningServer, open_window: Open, tmp_path: Path) -> None:
     page = open_window(f"{demo.url}/demo/?engine=sqljs&user=Cleo")
     with page.expect_download() as downloading:
         page.get_by_test_id("download").click()
@@ -66,9 +64,7 @@ def test_the_scene_is_downloaded_as_a_plain_database(
     assert rows(tmp_path / "world.db", "SELECT count(*) > 20000 FROM annotation") == [(1,)]
 
 
-def test_dropped_files_are_imported_by_their_type(
-    demo: RunningServer, open_window: Open, tmp_path: Path
-) -> None:  # J20
+def test_dropped_files_are_imported_by_their_type(demo: RunningServer, open_window: Open, tmp_path: Path) -> None:
     expect.set_options(timeout=TIMEOUT)
     page = open_window(f"{demo.url}/demo/?engine=sqljs&user=Bob")
     expect(page.get_by_test_id("status")).to_have_attribute("data-connection", "online")

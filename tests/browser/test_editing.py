@@ -71,7 +71,7 @@ def test_removing_a_point_selects_its_route_and_offers_undo(ada: Scene) -> None:
     assert ada.find("toast").count() == 0
 
 
-def test_a_draft_that_cannot_be_saved_is_kept(ada: Scene, demo: RunningServer) -> None:  # S12
+def test_a_draft_that_cannot_be_saved_is_kept(ada: Scene, demo: RunningServer) -> None:  # E6
     ada.wait_for_version(remote_edit(demo, ["i", "layer", ["brief"], {"title": "Brief"}]))
     ada.select("route:silk")
     before = ada.find("select:layer").input_value()
@@ -109,7 +109,7 @@ def test_a_window_warns_before_closing_with_unsaved_changes(ada: Scene) -> None:
     assert dialogs == []
 
 
-def test_a_draft_survives_a_reload(ada: Scene) -> None:  # S36
+def test_a_draft_survives_a_reload(ada: Scene) -> None:  # E1
     city = ada.city(7)
     ada.select(f"city:{city}")
     size = ada.drawn(city)["size"]

@@ -29,7 +29,7 @@ def cluster(tmp_path: Path) -> Iterator[ClusterProcesses]:
 
 def test_a_window_keeps_editing_while_the_leader_is_killed_and_no_edit_is_lost(
     cluster: ClusterProcesses, open_window: Open
-) -> None:  # K64
+) -> None:  # K1, K2
     leader = cluster.leader()
     here, there = (node for node in cluster.nodes.values() if node is not leader)
     ada, bob = (Scene(open_window(f"{node.url}/demo/?user={name}")) for node, name in ((here, "Ada"), (there, "Bob")))

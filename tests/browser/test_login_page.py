@@ -56,7 +56,7 @@ def test_the_page_shows_the_example() -> None:
     assert (ROOT / "examples/login.py").read_text() == LOGIN
 
 
-def test_users_log_in_and_have_their_roles(tmp_path: Path, open_window: Open) -> None:  # P12
+def test_users_log_in_and_have_their_roles(tmp_path: Path, open_window: Open) -> None:  # P15
     expect.set_options(timeout=TIMEOUT)
     with LoginServer(tmp_path / "data") as server:
         assert server.request("GET", "/v1/projects")[0] == 401
@@ -72,7 +72,7 @@ def test_users_log_in_and_have_their_roles(tmp_path: Path, open_window: Open) ->
         assert (status["user"], status["role"]) == ("ben", "reader")
 
 
-def test_users_of_one_browser_have_their_own_copies_on_the_device(tmp_path: Path, open_window: Open) -> None:  # S372
+def test_users_of_one_browser_have_their_own_copies_on_the_device(tmp_path: Path, open_window: Open) -> None:  # B5
     script = """async () => {
       const { openStore } = await import('/client/sharelite.js');
       window.store = await openStore({ project: 'name:Hello', device: true });
@@ -106,7 +106,7 @@ def test_a_page_gets_its_tokens_from_a_login_service(tmp_path: Path, open_window
         assert (status["user"], status["role"]) == ("ada", "editor")
 
 
-def test_fastapi_serves_its_own_routes_and_sharelite(tmp_path: Path) -> None:  # P12
+def test_fastapi_serves_its_own_routes_and_sharelite(tmp_path: Path) -> None:  # P15
     (tmp_path / "main.py").write_text(FASTAPI)
     with SampleServer(tmp_path / "data") as server:
         assert server.request("GET", "/me") == (200, None)
@@ -117,7 +117,7 @@ def test_fastapi_serves_its_own_routes_and_sharelite(tmp_path: Path) -> None:  #
         assert server.request("GET", "/v1/projects", headers={"cookie": cookie}) == (200, {"projects": []})
 
 
-def test_scripts_use_tokens_beside_cookies(tmp_path: Path) -> None:  # P12
+def test_scripts_use_tokens_beside_cookies(tmp_path: Path) -> None:  # P15
     _, ada = tokens(tmp_path)
     serve = 'from sharelite.app import create_app\napp = create_app("data", authenticate=authenticate)'
     (tmp_path / "main.py").write_text(f"{COOKIE_OR_TOKEN}\n{serve}")

@@ -11,7 +11,7 @@ from tests.support.scene_editor import Scene
 from tests.support.server_process import RunningServer
 
 
-def test_the_demo_starts_without_a_server(chromium: Browser, tmp_path: Path) -> None:  # S371, S390
+def test_the_demo_starts_without_a_server(chromium: Browser, tmp_path: Path) -> None:  # B2, B10
     context = chromium.new_context(viewport={"width": 1100, "height": 640}, reduced_motion="reduce")
     context.set_default_timeout(TIMEOUT)
 

@@ -41,13 +41,13 @@ def push(server: RunningServer, project: str, changes: list[list[Any]]) -> None:
 
 
 @pytest.mark.parametrize("how", ["", "&view"])
-def test_a_project_without_rows_opens(server: RunningServer, open_window: Open, how: str) -> None:  # S254
+def test_a_project_without_rows_opens(server: RunningServer, open_window: Open, how: str) -> None:
     project = server.create(f"Empty{how}", "annotation")
     page = open_window(f"{server.url}/demo/?project={project}{how}")
     expect(page.get_by_test_id("ready")).to_be_visible()
 
 
-def test_the_demo_stays_open_when_lists_become_empty(server: RunningServer, open_window: Open) -> None:  # S254
+def test_the_demo_stays_open_when_lists_become_empty(server: RunningServer, open_window: Open) -> None:
     project = server.create("One of each", "annotation")
     push(server, project, ROWS)
     scene = Scene(open_window(f"{server.url}/demo/?project={project}"))
@@ -75,13 +75,13 @@ def test_the_demo_stays_open_when_lists_become_empty(server: RunningServer, open
 )
 def test_opening_errors_are_shown_in_the_language_of_the_page(
     server: RunningServer, open_window: Open, project: str, language: str, said: str
-) -> None:  # S254
+) -> None:
     server.request("POST", "/v1/projects", {"name": "Tasks", "contract": "todo"})
     page = open_window(f"{server.url}/demo/?project={project}&lang={language}")
     expect(page.get_by_test_id("failed")).to_contain_text(said)
 
 
-def test_the_demo_sends_a_token_to_a_server_with_keys(tmp_path: Path, open_window: Open) -> None:  # S254
+def test_the_demo_sends_a_token_to_a_server_with_keys(tmp_path: Path, open_window: Open) -> None:
     keys = tmp_path / "keys.json"
 
     def token(role: str, expires: str = "1h") -> str:
@@ -113,7 +113,7 @@ def sign_in(page: Page, token: str) -> None:
     page.keyboard.press("Enter")
 
 
-def test_fields_accept_typing_and_input_methods(server: RunningServer, open_window: Open) -> None:  # S251
+def test_fields_accept_typing_and_input_methods(server: RunningServer, open_window: Open) -> None:  # G5
     project = server.create("Typing", "annotation")
     push(server, project, ROWS)
     scene = Scene(open_window(f"{server.url}/demo/?project={project}"))
@@ -156,7 +156,7 @@ def test_fields_accept_typing_and_input_methods(server: RunningServer, open_wind
 
 def test_logging_out_offers_the_unsent_edits_and_deletes_the_copy(
     server: RunningServer, open_window: Open
-) -> None:  # S416
+) -> None:  # B10
     project = server.create("Logout", "annotation")
     push(server, project, ROWS)
     address = f"{server.url}/demo/?project={project}&lang=en"
@@ -175,7 +175,7 @@ def test_logging_out_offers_the_unsent_edits_and_deletes_the_copy(
     assert Scene(scene.page).drawn("a")["size"] != 33
 
 
-def test_a_user_who_loses_access_can_save_the_unsent_edits(server: RunningServer, open_window: Open) -> None:  # S416
+def test_a_user_who_loses_access_can_save_the_unsent_edits(server: RunningServer, open_window: Open) -> None:  # B10
     project = server.create("Lost", "annotation")
     push(server, project, ROWS)
     scene = Scene(open_window(f"{server.url}/demo/?project={project}&lang=zh"))

@@ -82,14 +82,14 @@ def test_the_installed_server_serves_its_pages(ending: str, downloads: Path) -> 
             assert server.request("GET", path)[0] == 200, path
 
 
-def test_node_edits_a_project(project: Path, tmp_path: Path) -> None:  # S500
+def test_node_edits_a_project(project: Path, tmp_path: Path) -> None:  # G2
     with RunningServer(tmp_path / "data", "--contracts", str(ROOT / "contracts")) as server:
         write_samples(project, server.url)
         run("npm install ws", project)
         assert run("node add-todo.mjs", project) == "committed\n"
 
 
-def test_the_tarball_has_every_entry_point_and_its_command(project: Path) -> None:  # S500
+def test_the_tarball_has_every_entry_point_and_its_command(project: Path) -> None:  # G2
     package = project / "node_modules/sharelite"
     entries = re.findall(r'"\./(dist/[^"]+)"', (package / "package.json").read_text())
     assert "dist/index.js" in entries
@@ -97,7 +97,7 @@ def test_the_tarball_has_every_entry_point_and_its_command(project: Path) -> Non
     assert "Project" in run(f"node_modules/.bin/sharelite types '{ROOT}/contracts/todo.schema.json'", project)
 
 
-def test_a_script_tag_loads_the_client(project: Path, tmp_path: Path, open_window: Open) -> None:  # S500
+def test_a_script_tag_loads_the_client(project: Path, tmp_path: Path, open_window: Open) -> None:  # G2
     shutil.copytree(project / "node_modules/sharelite/dist/browser", project / "lib")
     names = json.dumps({"imports": {"sharelite/devtools": "./lib/sharelite.js", "sharelite/viewer": "./lib/viewer.js"}})
     scripts = f'<script type="importmap">{names}</script><script type="module" src="use_every_file.js"></script>'
@@ -107,7 +107,7 @@ def test_a_script_tag_loads_the_client(project: Path, tmp_path: Path, open_windo
 
 
 @pytest.mark.parametrize("mode", ["development", "production"])
-def test_webpack_needs_no_configuration(mode: str, project: Path, tmp_path: Path, open_window: Open) -> None:  # S500
+def test_webpack_needs_no_configuration(mode: str, project: Path, tmp_path: Path, open_window: Open) -> None:  # G2
     run("npm install webpack@5 webpack-cli@7", project)
     run(f"npx webpack --mode {mode} --no-performance --fail-on-warnings ./use_every_file.js", project)
     (project / "dist/index.html").write_text('<meta charset="utf-8"><script src="main.js"></script>')
@@ -115,7 +115,7 @@ def test_webpack_needs_no_configuration(mode: str, project: Path, tmp_path: Path
         assert_every_file_loads(open_window(f"{host.url}/site/index.html"), server, mode)
 
 
-def test_vite_needs_no_configuration(project: Path, tmp_path: Path, chromium: Browser) -> None:  # S500
+def test_vite_needs_no_configuration(project: Path, tmp_path: Path, chromium: Browser) -> None:  # G2
     (project / "index.html").write_text('<script type="module" src="/use_every_file.js"></script>')
     run("npm install vite@8; npx vite build", project)
     assert {"sharelite-inspector" in script.read_text() for script in project.glob("dist/assets/*.js")} == {False}
@@ -128,7 +128,7 @@ def test_vite_needs_no_configuration(project: Path, tmp_path: Path, chromium: Br
             assert_every_file_loads(open_window(url), server, mode)
 
 
-def test_the_inspector_takes_all_windows_offline(project: Path, tmp_path: Path, chromium: Browser) -> None:  # S504
+def test_the_inspector_takes_all_windows_offline(project: Path, tmp_path: Path, chromium: Browser) -> None:  # G6
     (project / "index.html").write_text('<script type="module" src="/use_every_file.js"></script>')
     run("npm install vite@8", project)
     with (
@@ -159,7 +159,7 @@ def test_the_inspector_takes_all_windows_offline(project: Path, tmp_path: Path, 
 @pytest.mark.parametrize("command", ["npx next dev", "npx next build && npx next start"], ids=["dev", "build"])
 def test_next_renders_on_the_server_and_edits_in_the_browser(
     command: str, project: Path, tmp_path: Path, chromium: Browser
-) -> None:  # S500
+) -> None:  # G2
     run("npm install next@16 react@19 react-dom@19", project)
     port = free_port()
     with server_for(f"http://127.0.0.1:{port}", tmp_path) as server:
@@ -205,7 +205,7 @@ def edit_together(open_window: Open, url: str) -> None:
 
 
 @pytest.mark.parametrize("template", ["react", "vue", "svelte", "plain"])
-def test_one_command_starts_an_editor(template: str, downloads: Path, chromium: Browser) -> None:  # S501
+def test_one_command_starts_an_editor(template: str, downloads: Path, chromium: Browser) -> None:
     command = f"{WITH_UV} {documented_commands('npx').replace('react', template)}"
     with serving(command, downloads) as url, window_opener(chromium) as open_window:
         edit_together(open_window, url)
@@ -216,13 +216,13 @@ def test_one_command_starts_an_editor(template: str, downloads: Path, chromium: 
         edit_together(open_window, url)
 
 
-def test_creating_an_editor_overwrites_nothing(downloads: Path) -> None:  # S501
+def test_creating_an_editor_overwrites_nothing(downloads: Path) -> None:
     assert "Choose one of" in run(documented_commands("npx").replace("react", "angular"), downloads, status=1)
     run(f"{documented_commands('npx')} --no-start", downloads)
     assert "my-editor is not empty" in run(documented_commands("npx"), downloads, status=1)
 
 
-def test_the_development_server_follows_the_contract(downloads: Path, chromium: Browser) -> None:  # S502
+def test_the_development_server_follows_the_contract(downloads: Path, chromium: Browser) -> None:
     editor = downloads / "my-editor"
     log = downloads / "serving.log"
     contract = editor / "contracts/board.schema.json"

@@ -27,7 +27,7 @@ SIZES = "() => performance.getEntriesByType('resource').map((entry) => [entry.na
 ENTRIES = "() => performance.getEntriesByType('resource').map((entry) => [entry.name, entry.initiatorType])"
 
 
-def test_resources_are_preloaded_and_requested_once(chromium: Browser, demo: RunningServer) -> None:  # S106
+def test_resources_are_preloaded_and_requested_once(chromium: Browser, demo: RunningServer) -> None:
     page = chromium.new_context().new_page()
     page.set_default_timeout(TIMEOUT)
     requests: Counter[str] = Counter()
@@ -44,7 +44,7 @@ def test_resources_are_preloaded_and_requested_once(chromium: Browser, demo: Run
     page.context.close()
 
 
-def test_the_panels_can_be_used_before_the_scene_is_drawn(chromium: Browser, demo: RunningServer) -> None:  # S418
+def test_the_panels_can_be_used_before_the_scene_is_drawn(chromium: Browser, demo: RunningServer) -> None:
     page = chromium.new_context(reduced_motion="reduce").new_page()
     page.set_default_timeout(TIMEOUT)
     page.add_init_script(HELD % "sidebar")

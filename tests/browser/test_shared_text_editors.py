@@ -51,7 +51,7 @@ def wait_for(page: Page, name: str, value: str) -> None:
     page.wait_for_function("([name, value]) => store.get(`note/n/${name}`) === value", arg=[name, value])
 
 
-def test_two_users_type_into_a_textarea_one_with_an_input_method(pages: list[Page]) -> None:  # Y9
+def test_two_users_type_into_a_textarea_one_with_an_input_method(pages: list[Page]) -> None:  # Z4
     ada, bob = pages
     mine, theirs = (page.locator("textarea") for page in pages)
     mine.press("Control+End")
@@ -78,7 +78,7 @@ def test_two_users_type_into_a_textarea_one_with_an_input_method(pages: list[Pag
 
 def test_tiptap_and_prosemirror_share_a_rich_text_and_follow_a_rollback(
     pages: list[Page], plan: HttpProject
-) -> None:  # Y6
+) -> None:  # Y1
     ada, bob = pages
     tiptap = ada.locator("#tiptap > div")
     prosemirror = bob.locator("#prosemirror > div")

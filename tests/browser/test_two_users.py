@@ -127,7 +127,7 @@ def test_killing_the_server_during_a_drag_loses_no_edit(pair: Pair, server: Runn
     ada.world.wait_until_saved()
 
 
-def test_all_windows_of_a_user_have_one_draft(pair: Pair) -> None:  # S400, S401
+def test_all_windows_of_a_user_have_one_draft(pair: Pair) -> None:  # B11
     ada, bob = pair
     city = ada.world.city(2)
     for person in pair:
@@ -227,7 +227,7 @@ def upgrade(server: RunningServer, project: dict[str, Any], document: dict[str, 
     assert status in (200, 201) and all(not each["problem"] for each in answer["projects"]), answer
 
 
-def test_a_contract_changes_under_open_forms_and_drafts(pair: Pair, server: RunningServer) -> None:  # S92
+def test_a_contract_changes_under_open_forms_and_drafts(pair: Pair, server: RunningServer) -> None:  # E5
     ada, bob = pair
     city = ada.world.city(6)
     for person in pair:

@@ -18,9 +18,7 @@ for (const name of ['locks', 'storage', 'serviceWorker']) Object.defineProperty(
 """
 
 
-def test_text_typed_into_a_deleted_place_can_be_saved_after_undo(
-    demo: RunningServer, open_window: Open
-) -> None:  # S244
+def test_text_typed_into_a_deleted_place_can_be_saved_after_undo(demo: RunningServer, open_window: Open) -> None:  # E10
     expect.set_options(timeout=TIMEOUT)
     ada, bob = (Scene(open_window(f"{demo.url}/demo/?user={name}&lang=en")) for name in ("Ada", "Bob"))
     city = ada.city(3)
@@ -43,7 +41,7 @@ def test_text_typed_into_a_deleted_place_can_be_saved_after_undo(
 
 def test_without_browser_storage_the_page_opens_with_a_warning(
     demo: RunningServer, chromium: Browser
-) -> None:  # S241, S246
+) -> None:  # S14, B8
     expect.set_options(timeout=TIMEOUT)
     context = chromium.new_context(viewport={"width": 1100, "height": 640}, reduced_motion="reduce")
     context.add_init_script(WITHOUT_STORAGE)

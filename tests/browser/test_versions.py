@@ -11,7 +11,7 @@ from tests.support.server_process import RunningServer
 
 def test_previewing_a_version_is_local_and_restoring_it_is_shared(
     demo: RunningServer, open_window: Open
-) -> None:  # H10
+) -> None:  # S19
     expect.set_options(timeout=TIMEOUT)
     ada, bob = (Scene(open_window(f"{demo.url}/demo/?user={name}&lang=en")) for name in ("Ada", "Bob"))
     city = ada.city(11)

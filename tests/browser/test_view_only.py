@@ -20,7 +20,7 @@ def data(scene: Scene, name: str) -> int:
     return int(scene.find("status").get_attribute(f"data-{name}") or 0)
 
 
-def test_the_view_only_page_shows_the_scene_without_editing(view: Scene) -> None:  # V7
+def test_the_view_only_page_shows_the_scene_without_editing(view: Scene) -> None:  # V2
     assert view.evaluate("() => window.__scene.count") >= 25_000
     assert 0 < data(view, "bytes") <= data(view, "size") and data(view, "requests") < 100
     expect(view.find("status")).to_contain_text("Read only")
@@ -43,7 +43,7 @@ def test_a_shared_link_opens_the_view_only_page(view: Scene, open_window: Open) 
     assert other.version >= view.version > 0  # A newer snapshot may exist by now.
 
 
-def test_the_view_only_page_offers_a_newer_version(chromium: Browser, demo: RunningServer, view: Scene) -> None:  # V8
+def test_the_view_only_page_offers_a_newer_version(chromium: Browser, demo: RunningServer, view: Scene) -> None:  # V5
     city = view.city(4)
     view.select(f"city:{city}")
     size = 33 if view.drawn(city)["size"] != 33 else 34
@@ -62,7 +62,7 @@ def test_the_view_only_page_offers_a_newer_version(chromium: Browser, demo: Runn
     expect(view.find("newer")).to_have_count(0)
 
 
-def test_a_viewer_can_switch_to_editing(view: Scene) -> None:  # V10
+def test_a_viewer_can_switch_to_editing(view: Scene) -> None:  # V7
     city = view.city(6)
     view.find("join").click()
     view.page.locator("[data-testid=status][data-connection=online][data-pending]").wait_for()

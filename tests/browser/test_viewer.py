@@ -69,7 +69,7 @@ def evaluate(page: Page, expression: str) -> dict[str, Any]:
 
 def test_a_viewer_of_200_mb_on_a_file_host_downloads_less_than_one_percent(
     page: Page, host: FileHost
-) -> None:  # V13, V11
+) -> None:  # V3, V8
     assert open_viewer(page)["version"] == large_project.VERSION
     assert evaluate(page, "viewer.fetch('node/n0001234')")["value"] == {
         "id": "n0001234", "parent": "n0000061", "name": "node 0001234", "kind": "box", "color": "#951c0e",
@@ -86,7 +86,7 @@ def test_a_viewer_of_200_mb_on_a_file_host_downloads_less_than_one_percent(
 
 def test_nginx_serves_a_cached_snapshot_while_the_host_is_down(
     chromium: Browser, published: Path, tmp_path: Path
-) -> None:  # V13, V1
+) -> None:  # V1, V3
     with serve_files(client=CLIENT, published=published) as host:
         with caching_proxy(host.url, tmp_path / "nginx") as proxy, window_opener(chromium) as open_one:
             first, second = (open_one(f"{proxy}/") for _ in range(2))
@@ -100,7 +100,7 @@ def test_nginx_serves_a_cached_snapshot_while_the_host_is_down(
             assert evaluate(second, "viewer.fetch('node/n0039999/name')")["code"] == "unavailable"
 
 
-def test_a_published_folder_is_readable_without_the_server(chromium: Browser, tmp_path: Path) -> None:  # V11, I19
+def test_a_published_folder_is_readable_without_the_server(chromium: Browser, tmp_path: Path) -> None:  # V8, I9
     with RunningServer(tmp_path / "data") as server:
         project = server.create("Harbour plan", NOTES)
         for first in range(0, 6000, 2000):
@@ -121,7 +121,7 @@ def test_a_published_folder_is_readable_without_the_server(chromium: Browser, tm
         assert evaluate(page, "viewer.traffic.bytes")["value"] == host.sent < opened["size"] / 20
 
 
-def test_the_viewer_example_of_the_guide_works(page: Page, host: FileHost) -> None:  # V11
+def test_the_viewer_example_of_the_guide_works(page: Page, host: FileHost) -> None:  # V8
     samples = re.findall(r"^```js\n(.*?)^```$", (ROOT / "docs/projects.md").read_text(), re.MULTILINE | re.DOTALL)
     (sample,) = (sample for sample in samples if "openViewer" in sample)
     # The console also reports that the host has no favicon.
@@ -141,14 +141,14 @@ def test_a_viewer_requests_only_its_scripts_and_the_database(page: Page, host: F
     assert files == scripts | {"/published/latest.json", database}
 
 
-def test_a_download_is_aborted_if_the_host_ignores_ranges(page: Page, host: FileHost) -> None:  # V5
+def test_a_download_is_aborted_if_the_host_ignores_ranges(page: Page, host: FileHost) -> None:  # V1
     host.ignores_range = True
     opened = open_viewer(page)
     assert (opened["code"], "Range" in opened["message"]) == ("no_ranges", True)
     assert host.requests == 1 and host.sent < 20 * MB
 
 
-def test_a_host_that_stops_supporting_ranges_gets_no_more_requests(page: Page, host: FileHost) -> None:  # V5
+def test_a_host_that_stops_supporting_ranges_gets_no_more_requests(page: Page, host: FileHost) -> None:  # V1
     open_viewer(page)
     host.ignores_range = True
     for _ in range(3):
@@ -159,7 +159,7 @@ def test_a_host_that_stops_supporting_ranges_gets_no_more_requests(page: Page, h
 
 
 @pytest.mark.parametrize("length", [0, 1000])
-def test_an_incomplete_response_is_an_error(page: Page, host: FileHost, length: int) -> None:  # V1, V14
+def test_an_incomplete_response_is_an_error(page: Page, host: FileHost, length: int) -> None:  # V1, V6
     open_viewer(page)
     host.cut_after = length
     assert evaluate(page, "viewer.fetch('node/n0001234')")["code"] in {"unreachable", "truncated"}
@@ -191,7 +191,7 @@ def test_a_query_that_needs_too_many_pages_is_rejected(page: Page, host: FileHos
     assert evaluate(page, "viewer.fetch('node/n0001234/name')")["value"] == "node 0001234"
 
 
-def test_a_cancelled_query_stops_in_a_busy_worker(page: Page, host: FileHost) -> None:  # V6
+def test_a_cancelled_query_stops_in_a_busy_worker(page: Page, host: FileHost) -> None:  # V4
     open_viewer(page)
     endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
     result = evaluate(page, f"viewer.query({endless!r}, [], {{ signal: AbortSignal.timeout(200) }})")
@@ -206,7 +206,7 @@ def test_a_cancelled_query_stops_in_a_busy_worker(page: Page, host: FileHost) ->
     assert host.sent < 150 * MB
 
 
-def test_a_file_host_on_another_origin_requires_cors(page: Page, published: Path) -> None:  # V11
+def test_a_file_host_on_another_origin_requires_cors(page: Page, published: Path) -> None:  # V8
     with serve_files(published=published) as other:
         assert open_viewer(page, f"{other.url}/published")["code"] == "unreachable"
         other.allows_cors = True
@@ -215,7 +215,7 @@ def test_a_file_host_on_another_origin_requires_cors(page: Page, published: Path
         assert other.sent < 64 * 1024
 
 
-def test_the_page_cache_of_a_viewer_is_limited(page: Page, host: FileHost) -> None:  # V3
+def test_the_page_cache_of_a_viewer_is_limited(page: Page, host: FileHost) -> None:
     open_viewer(page, cacheBytes=MB, budget={"bytes": 1e9, "requests": 1e6})
     scan = "viewer.query('SELECT sum(length(body)) AS n FROM (SELECT body FROM doc ORDER BY rowid LIMIT 3000)')"
     for _ in range(2):

@@ -86,7 +86,7 @@ def change(server: RunningServer, project: str, part: str, **values: object) -> 
 
 def test_a_viewer_behind_nginx_downloads_less_than_one_percent(
     chromium: Browser, server: RunningServer, large: str, tmp_path: Path
-) -> None:  # V13
+) -> None:  # V3
     with caching_proxy(server.url, tmp_path / "nginx") as proxy, window_opener(chromium) as open_one:
         pages = [open_one(f"{proxy}/healthz") for _ in range(2)]
         for page in pages:
@@ -107,7 +107,7 @@ def test_a_viewer_behind_nginx_downloads_less_than_one_percent(
             server.start()
 
 
-def test_refreshing_a_viewer_downloads_only_changed_pages(page: Page, server: RunningServer, large: str) -> None:  # V8
+def test_refreshing_a_viewer_downloads_only_changed_pages(page: Page, server: RunningServer, large: str) -> None:  # V5
     before = open_viewer(page, large)["version"]
     page.evaluate(
         """() => {
@@ -131,7 +131,7 @@ def test_refreshing_a_viewer_downloads_only_changed_pages(page: Page, server: Ru
     assert before < version
 
 
-def test_viewers_of_retired_versions_continue_with_a_newer_one(chromium: Browser, tmp_path: Path) -> None:  # V9, I8
+def test_viewers_of_retired_versions_continue_with_a_newer_one(chromium: Browser, tmp_path: Path) -> None:  # V5, I6
     opened = "async ([project]) => (window.viewers ??= []).push(await (await import('/client/viewer.js')).openViewer({"
     fetch = "viewer.fetch('note/n399/text').catch(({ code, message }) => [code, message.includes('refresh()')])"
     with ServerThread(tmp_path / "data") as server, window_opener(chromium) as open_one:
@@ -152,7 +152,7 @@ def test_viewers_of_retired_versions_continue_with_a_newer_one(chromium: Browser
 
 def test_a_viewer_becomes_a_store_at_its_version_and_receives_later_commits(
     page: Page, server: RunningServer
-) -> None:  # V10
+) -> None:  # V7
     project = server.create("Small", CONTRACT)
     rows = [["i", "part", [f"p{n}"], {"assembly": "a"}] for n in range(500)]
     server.request("POST", f"/v1/projects/{project}/mutations", {"changes": rows})
@@ -169,7 +169,7 @@ def test_a_viewer_becomes_a_store_at_its_version_and_receives_later_commits(
     assert evaluate(page, "viewer.fetch('part/p7/mass')")["value"] == 1, "the viewer still shows its own version"
 
 
-def test_a_private_project_requires_a_signed_url_or_a_token(chromium: Browser, tmp_path: Path) -> None:  # V12
+def test_a_private_project_requires_a_signed_url_or_a_token(chromium: Browser, tmp_path: Path) -> None:  # V6
     keys = tmp_path / "keys.json"
 
     def token(*rights: str) -> str:

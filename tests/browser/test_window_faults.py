@@ -173,7 +173,7 @@ def user(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[User]:
 
 
 @in_all_browsers
-def test_windows_keep_one_connection_and_presence_if_the_leader_fails(user: User) -> None:  # S410, S411, S413
+def test_windows_keep_one_connection_and_presence_if_the_leader_fails(user: User) -> None:  # B13, B14
     observer = user.browser.open().open_store(**user.options | {"device": False})
     for fault in (user.kill_window, user.freeze_window):
         fault(leader_of(user.windows))
@@ -185,7 +185,7 @@ def test_windows_keep_one_connection_and_presence_if_the_leader_fails(user: User
 
 
 @in_all_browsers
-def test_a_window_opens_offline_while_another_one_writes_all_the_time(user: User) -> None:  # S371
+def test_a_window_opens_offline_while_another_one_writes_all_the_time(user: User) -> None:  # B2
     with user.network.cut():
         # Recording a closed draft is cheap, and is done at once.
         user.windows[0].run("window.editing = setInterval(() => store.draft([], { name: 'panel' }).cancel(), 20)")
@@ -195,7 +195,7 @@ def test_a_window_opens_offline_while_another_one_writes_all_the_time(user: User
 
 @long
 @in_all_browsers
-def test_no_edit_is_lost_in_random_faults(user: User) -> None:  # S371, S378, S411
+def test_no_edit_is_lost_in_random_faults(user: User) -> None:  # B2, B13
     seed = int(os.environ.get("FUZZ_SEED", time.time()))
     chance = random.Random(seed)
     faults = [user.kill_window, user.freeze_window, user.cut_network, user.restart_server, user.kill_browser]
@@ -218,9 +218,7 @@ def test_no_edit_is_lost_in_random_faults(user: User) -> None:  # S371, S378, S4
     [("overrideQuotaForOrigin", {"quotaSize": 100}), ("clearDataForOrigin", {"storageTypes": "all"})],
     ids=["full", "cleared"],
 )
-def test_no_edit_is_lost_if_storage_fails_offline(
-    user: User, method: str, parameters: dict[str, object]
-) -> None:  # S374
+def test_no_edit_is_lost_if_storage_fails_offline(user: User, method: str, parameters: dict[str, object]) -> None:  # B8
     leader = leader_of(user.windows)
     with user.network.cut():
         user.edit()
@@ -237,7 +235,7 @@ def test_no_edit_is_lost_if_storage_fails_offline(
 
 @long
 @in_all_browsers
-def test_builds_with_different_formats_run_side_by_side(user: User) -> None:  # S371, S410
+def test_builds_with_different_formats_run_side_by_side(user: User) -> None:  # B2, B14
     old = list(user.windows)
     new = [user.open("next"), user.open("next")]
     with user.network.cut():
@@ -251,7 +249,7 @@ def test_builds_with_different_formats_run_side_by_side(user: User) -> None:  # 
 
 @long
 @in_all_browsers
-def test_another_user_neither_sees_nor_sends_the_stored_edits(user: User, tmp_path: Path) -> None:  # S104, S372
+def test_another_user_neither_sees_nor_sends_the_stored_edits(user: User, tmp_path: Path) -> None:  # B5
     as_bob = user.options | {"token": token_of("bob", tmp_path / "keys.json")}
     with user.network.cut():
         user.edit()

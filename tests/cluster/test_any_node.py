@@ -1,4 +1,4 @@
-"""A cluster as clients see it: any node serves any request (SPEC K55, K56)."""
+"""A cluster as clients see it: any node serves any request (SPEC K4)."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessClust
 
 @pytest.mark.quick
 @pytest.mark.parametrize("node", "abc")
-def test_a_project_created_at_any_node_exists_on_every_node(cluster: InProcessCluster, node: str) -> None:  # K55, K56
+def test_a_project_created_at_any_node_exists_on_every_node(cluster: InProcessCluster, node: str) -> None:  # K4
     project = cluster[node].project(f"made at {node}")
     responses = [cluster[other].http.get(f"/v1/projects/{project}?level=strict").json() for other in "abc"]
     assert [each["name"] for each in responses] == [f"made at {node}"] * 3
@@ -38,7 +38,7 @@ def test_a_project_created_at_any_node_exists_on_every_node(cluster: InProcessCl
 
 @pytest.mark.quick
 @pytest.mark.parametrize("node", "abc")
-def test_any_node_accepts_mutations_and_reads_its_own_writes(cluster: InProcessCluster, node: str) -> None:  # K56
+def test_any_node_accepts_mutations_and_reads_its_own_writes(cluster: InProcessCluster, node: str) -> None:  # K4
     project = cluster[node].project()
     assert write(cluster, node, project, "one") == 2
     assert texts(cluster, node, project) == ["one"]
@@ -48,7 +48,7 @@ def test_any_node_accepts_mutations_and_reads_its_own_writes(cluster: InProcessC
 
 def test_a_slow_request_body_times_out_at_any_node(
     cluster: InProcessCluster, monkeypatch: pytest.MonkeyPatch
-) -> None:  # W16
+) -> None:  # W10
     backend = cluster["b"].app.state.backend
     limits = structs.replace(backend.settings.limits, body_seconds=0.2)
     monkeypatch.setattr(backend, "settings", structs.replace(backend.settings, limits=limits))
@@ -59,20 +59,20 @@ def test_a_slow_request_body_times_out_at_any_node(
 
 
 @pytest.mark.parametrize("node", "bc")
-def test_a_project_is_visible_at_every_node_immediately(cluster: InProcessCluster, node: str) -> None:  # K86
+def test_a_project_is_visible_at_every_node_immediately(cluster: InProcessCluster, node: str) -> None:  # K4
     for _ in range(10):
         project = cluster["a"].project()
         assert cluster[node].http.get(f"/v1/projects/{project}").status_code == 200
     assert cluster[node].http.get(f"/v1/projects/{'0' * 32}").status_code == 404
 
 
-def test_a_mutation_id_has_one_effect_at_any_node(cluster: InProcessCluster) -> None:  # K56
+def test_a_mutation_id_has_one_effect_at_any_node(cluster: InProcessCluster) -> None:  # K4
     project = cluster.project("b")
     assert [write(cluster, node, project, "same") for node in "bacab"] == [2] * 5
     assert texts(cluster, "c", project, "?level=strict") == ["same"]
 
 
-def test_a_client_on_a_follower_gets_its_own_commit_in_its_feed(cluster: InProcessCluster) -> None:  # K56
+def test_a_client_on_a_follower_gets_its_own_commit_in_its_feed(cluster: InProcessCluster) -> None:  # K4
     project = cluster.project()
     with cluster["b"].open(project) as ben, cluster["c"].open(project) as cleo:
         ben.push("n", text="from ben")
@@ -83,13 +83,13 @@ def test_a_client_on_a_follower_gets_its_own_commit_in_its_feed(cluster: InProce
         assert (rejected["type"], rejected["code"], rejected["version"]) == ("rejected", "exists", 2)
 
 
-def test_every_node_lists_the_uploads_in_progress(cluster: InProcessCluster) -> None:  # K56, J8
+def test_every_node_lists_the_uploads_in_progress(cluster: InProcessCluster) -> None:  # K4
     upload = cluster["b"].http.post("/v1/imports", json={"name": "plan", "size": 100}).raise_for_status().json()["id"]
     for node in "abc":
         assert [each["id"] for each in cluster[node].http.get("/v1/imports").json()["imports"]] == [upload]
 
 
-def test_many_pushes_of_one_client_on_a_follower_keep_their_order(cluster: InProcessCluster) -> None:  # K56
+def test_many_pushes_of_one_client_on_a_follower_keep_their_order(cluster: InProcessCluster) -> None:  # K4
     project = cluster.project()
     with cluster["b"].open(project) as ben:
         for number in range(100):
@@ -100,7 +100,7 @@ def test_many_pushes_of_one_client_on_a_follower_keep_their_order(cluster: InPro
         assert seen == list(range(1, 101))
 
 
-def test_deleting_a_project_disconnects_clients_on_every_node(cluster: InProcessCluster) -> None:  # K55
+def test_deleting_a_project_disconnects_clients_on_every_node(cluster: InProcessCluster) -> None:  # K4
     project = cluster.project("b")
     with cluster["c"].open(project) as cleo:
         assert cluster["b"].http.delete(f"/v1/projects/{project}").status_code == 204
@@ -109,7 +109,7 @@ def test_deleting_a_project_disconnects_clients_on_every_node(cluster: InProcess
         wait_until_deleted(cluster, node, project)
 
 
-def test_a_contract_stored_through_a_follower_applies_on_every_node(cluster: InProcessCluster) -> None:  # K55
+def test_a_contract_stored_through_a_follower_applies_on_every_node(cluster: InProcessCluster) -> None:  # K4
     assert cluster["c"].http.put("/v1/contracts/notes", json=NOTES).status_code == 201
     answer = cluster["b"].http.post("/v1/projects", json={"name": "by contract", "contract": "notes"})
     assert answer.status_code == 201, answer.text
@@ -119,14 +119,14 @@ def test_a_contract_stored_through_a_follower_applies_on_every_node(cluster: InP
         assert "more" in cleo.welcome["contract"]["properties"]
 
 
-def test_followers_pass_on_errors_of_the_leader_unchanged(cluster: InProcessCluster) -> None:  # K56
+def test_followers_pass_on_errors_of_the_leader_unchanged(cluster: InProcessCluster) -> None:  # K4
     cluster["a"].project("twice")
     for node in "bc":
         answer = cluster[node].http.post("/v1/projects", json={"name": "twice", "contract": NOTES})
         assert (answer.status_code, answer.json()["error"]["code"]) == (409, "already_exists")
 
 
-def test_a_read_waits_for_the_requested_version(cluster: InProcessCluster) -> None:  # K59
+def test_a_read_waits_for_the_requested_version(cluster: InProcessCluster) -> None:  # K6
     project = cluster.project()
     version = write(cluster, "a", project, "new")
     assert texts(cluster, "c", project, f"?at_least={version}") == ["new"]
@@ -135,7 +135,7 @@ def test_a_read_waits_for_the_requested_version(cluster: InProcessCluster) -> No
 
 def test_linearizable_reads_are_current_and_reads_of_any_level_never_wait(
     cluster: InProcessCluster,
-) -> None:  # K59, K79
+) -> None:  # K6
     project = cluster.project()
     write(cluster, "a", project, "old")
     assert texts(cluster, "c", project, "?level=linearizable") == ["old"]
@@ -157,7 +157,7 @@ def test_linearizable_reads_are_current_and_reads_of_any_level_never_wait(
     holding.join()
 
 
-def test_a_client_that_switches_nodes_is_not_reset(cluster: InProcessCluster) -> None:  # K69
+def test_a_client_that_switches_nodes_is_not_reset(cluster: InProcessCluster) -> None:  # K8
     project = cluster.project()
     with cluster["b"].open(project) as ben:
         apply_queue = cluster.node("b").cluster.apply_queue(project)
@@ -175,7 +175,7 @@ def test_a_client_that_switches_nodes_is_not_reset(cluster: InProcessCluster) ->
         assert ben.receive()["commits"][0]["v"] == version
 
 
-def test_acknowledged_writes_are_readable_right_after_an_election(tmp_path: Path) -> None:  # K59
+def test_acknowledged_writes_are_readable_right_after_an_election(tmp_path: Path) -> None:  # K6
     with in_process_cluster(tmp_path) as created:
         project = created.project()
         write(created, "a", project, "one")
@@ -189,7 +189,7 @@ def test_acknowledged_writes_are_readable_right_after_an_election(tmp_path: Path
 @pytest.mark.parametrize("lag", [0.0, 0.5], ids=["current", "lagging"])
 def test_the_next_leader_completes_a_creation_and_its_request_gets_the_project(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, lag: float
-) -> None:  # K286
+) -> None:  # L11
     with in_process_cluster(tmp_path) as created:
         (leader,) = [node for node in "abc" if created.node(node).cluster.leading]
         make = ProjectFolders.create
@@ -211,7 +211,7 @@ def test_the_next_leader_completes_a_creation_and_its_request_gets_the_project(
         assert texts(created, leader, answer.json()["id"]) == []
 
 
-def test_an_isolated_leader_answers_no_linearizable_read(tmp_path: Path) -> None:  # K59
+def test_an_isolated_leader_answers_no_linearizable_read(tmp_path: Path) -> None:  # K6
     with in_process_cluster(tmp_path) as created:
         project = created["a"].project()
         created.memory.hold()

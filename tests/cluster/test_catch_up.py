@@ -1,4 +1,4 @@
-"""Log compaction, and nodes that return after the entries they need were compacted (SPEC K61, K62)."""
+"""Log compaction, and nodes that return after the entries they need were compacted (SPEC K10)."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def cluster(tmp_path: Path) -> Iterator[InProcessCluster]:
         yield created
 
 
-def test_the_journal_is_trimmed_only_up_to_synced_entries(cluster: InProcessCluster) -> None:  # K61
+def test_the_journal_is_trimmed_only_up_to_synced_entries(cluster: InProcessCluster) -> None:  # K1
     project = cluster.project()
     write(cluster, "a", project, "one")
     (upto,) = trim(cluster, "a")
@@ -73,7 +73,7 @@ def test_the_journal_is_trimmed_only_up_to_synced_entries(cluster: InProcessClus
 @pytest.mark.parametrize("limit", [{"JOURNAL_BYTES": -1}, {"JOURNAL_SECONDS": 0.0}], ids=["large", "old"])
 def test_a_large_or_old_journal_is_trimmed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, limit: dict[str, float]
-) -> None:  # K61
+) -> None:  # K1
     monkeypatch.setattr(catch_up, "TRIM_CHECK_SECONDS", 0.05)
     for name, value in limit.items():
         monkeypatch.setattr(catch_up, name, value)
@@ -85,7 +85,7 @@ def test_a_large_or_old_journal_is_trimmed(
         assert cluster.memory.log.trimmed is not None and cluster.memory.log.trimmed[0] >= reached
 
 
-def test_missing_entries_are_requested_from_the_leader_last(cluster: InProcessCluster) -> None:  # K62
+def test_missing_entries_are_requested_from_the_leader_last(cluster: InProcessCluster) -> None:  # K10
     cluster.memory.elect("b")
     wait_for(lambda: cluster.node("a").cluster.role.leader_node == "b")
     wait_for(lambda: len(cluster.node("a").links.reachable()) == 2)
@@ -94,7 +94,7 @@ def test_missing_entries_are_requested_from_the_leader_last(cluster: InProcessCl
 
 def test_a_damaged_entry_from_another_node_is_fetched_again(
     cluster: InProcessCluster, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
-) -> None:  # K62
+) -> None:  # K10
     project = cluster.project()
     take_offline(cluster, "c")
     write(cluster, "a", project, "sound")
@@ -114,7 +114,7 @@ def test_a_damaged_entry_from_another_node_is_fetched_again(
     assert "another node sent a damaged entry 2" in caplog.text
 
 
-def test_a_lagging_project_prevents_trimming(cluster: InProcessCluster) -> None:  # K61
+def test_a_lagging_project_prevents_trimming(cluster: InProcessCluster) -> None:  # K1
     project = cluster.project()
     apply_queue = cluster.node("b").cluster.apply_queue(project)
     assert cluster["b"].http.get(f"/v1/projects/{project}?level=strict").status_code == 200
@@ -134,7 +134,7 @@ def test_a_lagging_project_prevents_trimming(cluster: InProcessCluster) -> None:
     assert texts(cluster, "b", project, f"?at_least={version}") == ["one"] and level >= 0
 
 
-def test_a_project_that_is_being_created_prevents_trimming(cluster: InProcessCluster) -> None:  # K61
+def test_a_project_that_is_being_created_prevents_trimming(cluster: InProcessCluster) -> None:  # K1
     project = cluster.project()
     write(cluster, "a", project, "one")
     catalog = cluster.node("a").catalog
@@ -143,9 +143,7 @@ def test_a_project_that_is_being_created_prevents_trimming(cluster: InProcessClu
     assert upto < cluster.node("a").cluster.delivered
 
 
-def test_entries_wait_while_the_disk_is_full(
-    cluster: InProcessCluster, caplog: pytest.LogCaptureFixture
-) -> None:  # K61
+def test_entries_wait_while_the_disk_is_full(cluster: InProcessCluster, caplog: pytest.LogCaptureFixture) -> None:  # K1
     project = cluster.project()
     write(cluster, "a", project, "one")
     take_offline(cluster, "c")
@@ -167,7 +165,7 @@ def test_entries_wait_while_the_disk_is_full(
     wait_for(lambda: texts(cluster, "c", project) == ["one", "two"])
 
 
-def test_a_node_fetches_entries_that_were_trimmed_during_its_absence(cluster: InProcessCluster) -> None:  # K62
+def test_a_node_fetches_entries_that_were_trimmed_during_its_absence(cluster: InProcessCluster) -> None:  # K10
     project = cluster["a"].project("stays")
     dropped = cluster["a"].project("goes")
     write(cluster, "a", project, "one")
@@ -184,7 +182,7 @@ def test_a_node_fetches_entries_that_were_trimmed_during_its_absence(cluster: In
     wait_until_deleted(cluster, "c", dropped)
 
 
-def test_a_joining_node_receives_each_entry_once(cluster: InProcessCluster) -> None:  # K61, K67
+def test_a_joining_node_receives_each_entry_once(cluster: InProcessCluster) -> None:  # K1, K10
     write(cluster, "a", cluster.project(), "one")
     first = next(node for node in "abc" if cluster.node(node).cluster.leading)
     had = cluster.node(first).cluster.delivered
@@ -193,7 +191,7 @@ def test_a_joining_node_receives_each_entry_once(cluster: InProcessCluster) -> N
     assert cluster.memory.log.trimmed is not None and cluster.memory.log.trimmed[0] >= had
 
 
-def test_an_interrupted_deletion_is_completed_at_the_next_start(cluster: InProcessCluster) -> None:  # K55
+def test_an_interrupted_deletion_is_completed_at_the_next_start(cluster: InProcessCluster) -> None:  # K4
     project = cluster.project()
     folder = cluster.folder / "c" / "projects" / project
     assert folder.exists()
@@ -205,7 +203,7 @@ def test_an_interrupted_deletion_is_completed_at_the_next_start(cluster: InProce
     wait_until_deleted(cluster, "c", project)
 
 
-def test_a_deletion_delivered_during_startup_is_applied(cluster: InProcessCluster) -> None:  # K55, K62
+def test_a_deletion_delivered_during_startup_is_applied(cluster: InProcessCluster) -> None:  # K4, K10
     stays = cluster.project()
     dropped = cluster.project()
     take_offline(cluster, "c")
@@ -229,7 +227,7 @@ def test_a_deletion_delivered_during_startup_is_applied(cluster: InProcessCluste
 
 def test_entries_delivered_during_startup_are_applied(
     cluster: InProcessCluster, monkeypatch: pytest.MonkeyPatch
-) -> None:  # K55, K62
+) -> None:  # K4, K10
     stays = cluster.project()
     take_offline(cluster, "c")
     write(cluster, "a", stays, "one")
@@ -255,7 +253,7 @@ def test_entries_delivered_during_startup_are_applied(
     assert texts(cluster, "c", stays, "?level=strict") == ["one"]
 
 
-def test_a_wiped_node_recovers_all_data(cluster: InProcessCluster) -> None:  # K62
+def test_a_wiped_node_recovers_all_data(cluster: InProcessCluster) -> None:  # K10
     project = cluster.project()
     for number in range(30):
         write(cluster, "a", project, str(number), counter=number + 1)
@@ -270,7 +268,7 @@ def test_a_wiped_node_recovers_all_data(cluster: InProcessCluster) -> None:  # K
     assert len({(node.epoch, PipelineInternals(node).row_digest) for node in nodes}) == 1
 
 
-def test_a_project_under_constant_writes_can_be_fetched(cluster: InProcessCluster) -> None:  # K62
+def test_a_project_under_constant_writes_can_be_fetched(cluster: InProcessCluster) -> None:  # K10
     project = cluster.project()
     answer = CatchUp._handle_log
     requests = 0
@@ -330,7 +328,7 @@ def assert_same_everywhere(cluster: InProcessCluster, project: str) -> None:
     assert len(digests) == 1
 
 
-def test_a_wiped_node_copies_a_long_project(cluster: InProcessCluster, copied: list[str]) -> None:  # K62
+def test_a_wiped_node_copies_a_long_project(cluster: InProcessCluster, copied: list[str]) -> None:  # K10
     project = cluster.project()
     short = cluster["a"].project("short")
     created = write_rows(cluster, project)
@@ -344,7 +342,7 @@ def test_a_wiped_node_copies_a_long_project(cluster: InProcessCluster, copied: l
     assert not list((cluster.folder / "b" / "projects" / project).glob("*.part*"))
 
 
-def test_a_node_far_behind_copies_files(cluster: InProcessCluster, copied: list[str]) -> None:  # K62
+def test_a_node_far_behind_copies_files(cluster: InProcessCluster, copied: list[str]) -> None:  # K10
     """It keeps its log, and fetches only the chunks of the rows that differ."""
     project = cluster.project()
     near = cluster["a"].project("near")
@@ -368,7 +366,7 @@ def test_a_node_far_behind_copies_files(cluster: InProcessCluster, copied: list[
 
 def test_a_node_far_behind_replays_the_log_if_no_files_can_be_copied(
     cluster: InProcessCluster, copied: list[str], monkeypatch: pytest.MonkeyPatch
-) -> None:  # K62
+) -> None:  # K10
     monkeypatch.setattr(PeerSnapshots, "_read", lambda *_: None)
     monkeypatch.setattr(file_copies, "ATTEMPTS", 1)
     project = cluster.project()
@@ -383,14 +381,14 @@ def test_a_node_far_behind_replays_the_log_if_no_files_can_be_copied(
     assert_same_everywhere(cluster, project)
 
 
-def test_file_copies_start_at_a_minimum_lag() -> None:  # K62
+def test_file_copies_start_at_a_minimum_lag() -> None:  # K10
     assert [file_copies.is_copy_faster(commits, 4 << 20) for commits in (0, 4_000, 4_999, 5_000)] == [False] * 3 + [
         True
     ]
     assert not file_copies.is_copy_faster(100_000, 200 << 20) and file_copies.is_copy_faster(1_000_000, 900 << 20)
 
 
-def test_entries_after_the_copied_rows_are_applied(cluster: InProcessCluster, copied: list[str]) -> None:  # K62
+def test_entries_after_the_copied_rows_are_applied(cluster: InProcessCluster, copied: list[str]) -> None:  # K10
     project = cluster.project()
     created = write_rows(cluster, project)
     for node in "ac":
@@ -403,7 +401,7 @@ def test_entries_after_the_copied_rows_are_applied(cluster: InProcessCluster, co
 
 def test_an_interrupted_copy_resumes(
     cluster: InProcessCluster, copied: list[str], monkeypatch: pytest.MonkeyPatch
-) -> None:  # K62
+) -> None:  # K10
     project = cluster.project()
     write_rows(cluster, project, 40, 10_000)
     texts(cluster, "c", project, "?level=strict")
@@ -425,7 +423,7 @@ def test_an_interrupted_copy_resumes(
     assert fetched in ([3], [0, 3])  # the first chunk has the position in the log, which a newer snapshot changes
 
 
-def test_copied_rows_with_a_wrong_digest_are_rejected(cluster: InProcessCluster, copied: list[str]) -> None:  # K62
+def test_copied_rows_with_a_wrong_digest_are_rejected(cluster: InProcessCluster, copied: list[str]) -> None:  # K10
     project = cluster.project()
     created = ["one", *write_rows(cluster, project)]
     write(cluster, "a", project, "one", row="first", counter=31)
@@ -438,7 +436,7 @@ def test_copied_rows_with_a_wrong_digest_are_rejected(cluster: InProcessCluster,
 
 def test_the_log_is_replayed_if_no_snapshot_is_intact(
     cluster: InProcessCluster, copied: list[str], monkeypatch: pytest.MonkeyPatch
-) -> None:  # K62
+) -> None:  # K10
     monkeypatch.setattr(PeerSnapshots, "_read", lambda *_: None)
     monkeypatch.setattr(file_copies, "ATTEMPTS", 1)
     project = cluster.project()
@@ -449,7 +447,7 @@ def test_the_log_is_replayed_if_no_snapshot_is_intact(
     assert not list((cluster.folder / "b" / "projects" / project).glob("*.part*"))
 
 
-def test_a_long_diverged_project_is_copied_again(cluster: InProcessCluster, copied: list[str]) -> None:  # K62, K71
+def test_a_long_diverged_project_is_copied_again(cluster: InProcessCluster, copied: list[str]) -> None:  # K10, K13
     project = cluster.project()
     created = write_rows(cluster, project)
     write(cluster, "a", project, "one", row="first", counter=31)
@@ -464,7 +462,7 @@ def test_a_long_diverged_project_is_copied_again(cluster: InProcessCluster, copi
 
 def test_a_long_project_of_an_imported_file_is_copied_with_it(
     cluster: InProcessCluster, copied: list[str]
-) -> None:  # K62, K68
+) -> None:  # K4, K10
     sample = database_bytes(cluster.folder / "sample.db", SAMPLE)
     project = import_file(cluster["a"].http, sample, "by file")["project"]
     for number in range(15):
@@ -475,7 +473,7 @@ def test_a_long_project_of_an_imported_file_is_copied_with_it(
     assert copied == [project] and list((cluster.folder / "c" / "projects" / project).glob("base-*.db"))
 
 
-def test_a_node_applies_no_entry_twice_after_a_clean_stop(cluster: InProcessCluster) -> None:  # K61
+def test_a_node_applies_no_entry_twice_after_a_clean_stop(cluster: InProcessCluster) -> None:  # K1
     project = cluster.project()
     write(cluster, "a", project, "one")
     texts(cluster, "c", project, "?level=strict")
@@ -486,7 +484,7 @@ def test_a_node_applies_no_entry_twice_after_a_clean_stop(cluster: InProcessClus
     assert texts(cluster, "c", project, "?level=strict") == ["one"]
 
 
-def test_an_import_at_any_node_reaches_every_node(cluster: InProcessCluster) -> None:  # K68
+def test_an_import_at_any_node_reaches_every_node(cluster: InProcessCluster) -> None:  # K4
     sample = database_bytes(cluster.folder / "sample.db", SAMPLE)
     project = import_file(cluster["b"].http, sample, "by file")["project"]
     changes = {"changes": [["u", "shape-v2", [1], {"Total": 9.5}]]}
@@ -497,7 +495,7 @@ def test_an_import_at_any_node_reaches_every_node(cluster: InProcessCluster) -> 
         assert hashlib.sha256(base.read_bytes()).hexdigest() in base.name
 
 
-def test_a_wiped_node_fetches_the_base_files_of_logs(cluster: InProcessCluster) -> None:  # K68
+def test_a_wiped_node_fetches_the_base_files_of_logs(cluster: InProcessCluster) -> None:  # K4
     project = import_file(cluster["a"].http, database_bytes(cluster.folder / "sample.db", SAMPLE), "by file")["project"]
     take_offline(cluster, "c")
     shutil.rmtree(cluster.folder / "c")
@@ -507,7 +505,7 @@ def test_a_wiped_node_fetches_the_base_files_of_logs(cluster: InProcessCluster) 
     assert list((cluster.folder / "c" / "projects" / project).glob("base-*.db"))
 
 
-def test_a_wiped_node_fetches_the_base_chunks_of_forks(cluster: InProcessCluster) -> None:  # H14, H16, K68
+def test_a_wiped_node_fetches_the_base_chunks_of_forks(cluster: InProcessCluster) -> None:  # H8, K4
     origin = cluster.project()
     write(cluster, "a", origin, "one")
     created = cluster["a"].http.post("/v1/projects", json={"name": "fork", "from": {"project": origin}})
@@ -524,7 +522,7 @@ def test_a_wiped_node_fetches_the_base_chunks_of_forks(cluster: InProcessCluster
     assert list((cluster.folder / "c" / "projects" / project).glob("base-*.snapshot"))
 
 
-def test_a_broken_replica_is_fetched_again_while_its_node_keeps_running(cluster: InProcessCluster) -> None:  # K60
+def test_a_broken_replica_is_fetched_again_while_its_node_keeps_running(cluster: InProcessCluster) -> None:  # K13
     project = cluster.project()
     other = cluster.project()
     write(cluster, "a", project, "one")
@@ -546,7 +544,7 @@ def _mismatch(*_: object) -> None:
 
 def test_files_emptied_by_a_power_loss_count_as_damaged_only_if_the_cluster_has_more(
     tmp_path: Path,
-) -> None:  # K85
+) -> None:  # K1
     project = "a" * 32
     files = Files(in_cluster=True)
     (tmp_path / "projects" / project).mkdir(parents=True)
@@ -564,7 +562,7 @@ def test_files_emptied_by_a_power_loss_count_as_damaged_only_if_the_cluster_has_
         assert log.execute("SELECT epoch FROM identity").get == "e" * 32, "the first attempt did not know the epoch"
 
 
-def test_a_node_that_failed_to_create_the_catalog_takes_the_epoch_of_the_one_that_did(tmp_path: Path) -> None:  # K55
+def test_a_node_that_failed_to_create_the_catalog_takes_the_epoch_of_the_one_that_did(tmp_path: Path) -> None:  # K4
     files = Files(in_cluster=True)
     with ThreadPoolExecutor(2) as pool, MemoryCluster("a", "b", "c").running() as memory:
         nodes = {}
@@ -590,7 +588,7 @@ def test_a_node_that_failed_to_create_the_catalog_takes_the_epoch_of_the_one_tha
 
 
 @pytest.mark.parametrize("route", ["contract", "tables", "snapshot", "export"])
-def test_a_lagging_node_does_not_call_a_newer_version_gone(cluster: InProcessCluster, route: str) -> None:  # K69
+def test_a_lagging_node_does_not_call_a_newer_version_gone(cluster: InProcessCluster, route: str) -> None:  # K8
     project = cluster.project()
     cluster.memory.cut("b")
     url = f"/v1/projects/{project}/{route}?version={write(cluster, 'a', project, 'one')}"
@@ -602,7 +600,7 @@ def test_a_lagging_node_does_not_call_a_newer_version_gone(cluster: InProcessClu
 @pytest.mark.parametrize("renames", range(4))
 def test_a_crash_while_setting_files_aside_loses_no_commit(
     tmp_path: Path, renames: int, monkeypatch: pytest.MonkeyPatch
-) -> None:  # K289
+) -> None:  # K13
     project = "a" * 32
     files = Files(in_cluster=True)
     folder = tmp_path / "projects" / project
@@ -635,7 +633,7 @@ def test_a_crash_while_setting_files_aside_loses_no_commit(
     aside.close()
 
 
-def test_an_empty_log_is_fetched_if_the_journal_lacks_its_entries(cluster: InProcessCluster) -> None:  # K84, K85
+def test_an_empty_log_is_fetched_if_the_journal_lacks_its_entries(cluster: InProcessCluster) -> None:  # K1, K13
     project = cluster.project()
     write(cluster, "a", project, "kept")
     trim(cluster, *"abc")

@@ -28,7 +28,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessClust
         yield created
 
 
-def test_a_new_leader_continues_the_backup(cluster: InProcessCluster, tmp_path: Path) -> None:  # A14
+def test_a_new_leader_continues_the_backup(cluster: InProcessCluster, tmp_path: Path) -> None:  # A1
     backup = open_backup(str(cluster.folder / "kept"))
     project = cluster.project()
     leaders = set()
@@ -43,7 +43,7 @@ def test_a_new_leader_continues_the_backup(cluster: InProcessCluster, tmp_path: 
     assert len(leaders) == 2 and there.former == () and verify_restore(backup, there, tmp_path) == []
 
 
-def test_a_restored_project_exists_on_every_node(cluster: InProcessCluster) -> None:  # A14
+def test_a_restored_project_exists_on_every_node(cluster: InProcessCluster) -> None:  # A3
     backup = open_backup(str(cluster.folder / "kept"))
     project = cluster.project()
     for counter in (1, 2, 3):

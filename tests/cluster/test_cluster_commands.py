@@ -1,4 +1,4 @@
-"""`sharelite cluster` with real processes (SPEC K89): a single server becomes a cluster and keeps all its data."""
+"""`sharelite cluster` with real processes (SPEC K20): a single server becomes a cluster and keeps all its data."""
 
 from __future__ import annotations
 
@@ -93,7 +93,7 @@ def edit(server: RunningServer, project: str, counter: int) -> tuple[int, Any]:
     return server.request("POST", f"/v1/projects/{project}/mutations", body)
 
 
-def test_a_single_server_becomes_a_cluster_and_keeps_its_data(growing: GrowingCluster) -> None:  # K89
+def test_a_single_server_becomes_a_cluster_and_keeps_its_data(growing: GrowingCluster) -> None:  # K20
     alone = growing.nodes["a"]
     alone.start()
     project = alone.create("notes", NOTES)
@@ -135,7 +135,7 @@ def in_a_cluster(growing: GrowingCluster) -> tuple[RunningServer, str]:
     return first, project
 
 
-def test_the_last_node_of_a_cluster_becomes_a_single_server(growing: GrowingCluster) -> None:  # K92
+def test_the_last_node_of_a_cluster_becomes_a_single_server(growing: GrowingCluster) -> None:  # K20
     a, project = in_a_cluster(growing)
     answers = [edit(a, project, counter) for counter in range(1, 21)]
     a.kill()
@@ -150,7 +150,7 @@ def test_the_last_node_of_a_cluster_becomes_a_single_server(growing: GrowingClus
     assert edit(a, project, 21) == (200, {"version": 22})
 
 
-def test_a_node_with_a_project_out_of_service_cannot_leave(growing: GrowingCluster) -> None:  # K92
+def test_a_node_with_a_project_out_of_service_cannot_leave(growing: GrowingCluster) -> None:  # K20
     a, project = in_a_cluster(growing)
     a.stop()
     marker = a.data / "projects" / project / WITHDRAWN_MARKER
@@ -162,7 +162,7 @@ def test_a_node_with_a_project_out_of_service_cannot_leave(growing: GrowingClust
     output_of("cluster", "leave", a.data)
 
 
-def test_a_node_can_continue_alone_after_losing_its_cluster(growing: GrowingCluster) -> None:  # K93
+def test_a_node_can_continue_alone_after_losing_its_cluster(growing: GrowingCluster) -> None:  # K21
     _, project = in_a_cluster(growing)
     growing.add("b")
     growing.add("c")
@@ -185,7 +185,7 @@ def test_a_node_can_continue_alone_after_losing_its_cluster(growing: GrowingClus
 
 
 @pytest.mark.parametrize("in_cluster", [True, False])
-def test_a_node_killed_while_leaving_continues_alone(growing: GrowingCluster, in_cluster: bool) -> None:  # K92
+def test_a_node_killed_while_leaving_continues_alone(growing: GrowingCluster, in_cluster: bool) -> None:  # K20
     a, project = in_a_cluster(growing)
     answers = [edit(a, project, counter) for counter in range(1, 21)]
     a.stop()
@@ -199,7 +199,7 @@ def test_a_node_killed_while_leaving_continues_alone(growing: GrowingCluster, in
         a.stop()
 
 
-def test_a_data_directory_joins_a_cluster_only_once(growing: GrowingCluster) -> None:  # K89
+def test_a_data_directory_joins_a_cluster_only_once(growing: GrowingCluster) -> None:  # K20
     alone = growing.nodes["a"]
     alone.start()
     assert "in use" in error_of("cluster", "init", growing.configs, "--data", alone.data, "--node", "a=127.0.0.1")
@@ -220,7 +220,7 @@ def test_a_data_directory_joins_a_cluster_only_once(growing: GrowingCluster) -> 
 
 
 @pytest.mark.parametrize("hosts", ["ab", "abcd", "abcdef", "aab"])
-def test_a_cluster_starts_with_one_three_or_five_nodes(tmp_path: Path, hosts: str) -> None:  # K89
+def test_a_cluster_starts_with_one_three_or_five_nodes(tmp_path: Path, hosts: str) -> None:  # K20
     nodes = [arg for name in hosts for arg in ("--node", f"{name}=10.0.0.1")]
     message = error_of("cluster", "init", tmp_path / "configs", *nodes)
     assert "same name" in message if hosts == "aab" else "3 or 5" in message
@@ -228,7 +228,7 @@ def test_a_cluster_starts_with_one_three_or_five_nodes(tmp_path: Path, hosts: st
 
 
 @pytest.mark.parametrize("which", ["raft", "peer"])
-def test_a_used_cluster_port_is_reported(tmp_path: Path, which: str) -> None:  # K58
+def test_a_used_cluster_port_is_reported(tmp_path: Path, which: str) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         ports = {"raft": free_port(), "peer": free_port(), "http": free_port(), which: port}
@@ -250,7 +250,7 @@ HOSTILE_PAYLOADS = (
 
 
 @pytest.mark.parametrize("port", ["raft", "peer"])
-def test_unauthenticated_connections_use_little_memory(growing: GrowingCluster, port: str) -> None:  # K16, K57
+def test_unauthenticated_connections_use_little_memory(growing: GrowingCluster, port: str) -> None:  # K19
     growing.nodes["a"].start()
     growing.nodes["a"].stop()
     growing.init()
@@ -295,7 +295,7 @@ def files(pids: list[int]) -> int:
 
 
 @pytest.mark.long
-def test_make_cluster_stops_all_its_nodes(tmp_path: Path) -> None:  # K66
+def test_make_cluster_stops_all_its_nodes(tmp_path: Path) -> None:
     """Needs a separate network namespace, because the ports are fixed."""
     folder = tmp_path / "cluster"
     with network("a") as wires, (tmp_path / "log").open("w+b") as log:

@@ -1,4 +1,4 @@
-"""Full or damaged disks in a cluster (SPEC K83, K84): one node is affected, the others continue."""
+"""Full or damaged disks in a cluster (SPEC K13, K16): one node is affected, the others continue."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def wait_until_unready(node: NodeProcess) -> None:
 
 
 @pytest.mark.parametrize("who", ["leader", "follower"])
-def test_a_node_with_a_full_disk_stops_no_other_and_recovers(small: ClusterProcesses, who: str) -> None:  # K83
+def test_a_node_with_a_full_disk_stops_no_other_and_recovers(small: ClusterProcesses, who: str) -> None:  # K16
     workload = Workload(small, timeout=1.0)
     with workload.running():
         workload.wait_for_acks(20)
@@ -116,7 +116,7 @@ def restart_damaged(cluster: ClusterProcesses, workload: Workload, what: str) ->
 
 
 @pytest.mark.parametrize("what", ["log", "data"])
-def test_a_project_with_flipped_bits_is_rebuilt(cluster: ClusterProcesses, what: str) -> None:  # K84
+def test_a_project_with_flipped_bits_is_rebuilt(cluster: ClusterProcesses, what: str) -> None:  # K13
     workload = Workload(cluster, timeout=2.0)
     with workload.running():
         workload.wait_for_acks(100)
@@ -138,7 +138,7 @@ def damage_while_running(cluster: ClusterProcesses, workload: Workload, what: st
     return victim
 
 
-def test_flipped_bits_in_a_follower_log_are_detected_on_read(cluster: ClusterProcesses) -> None:  # K84
+def test_flipped_bits_in_a_follower_log_are_detected_on_read(cluster: ClusterProcesses) -> None:  # K13
     workload = Workload(cluster, timeout=2.0)
     with workload.running():
         workload.wait_for_acks(100)
@@ -150,7 +150,7 @@ def test_flipped_bits_in_a_follower_log_are_detected_on_read(cluster: ClusterPro
     workload.check_files()
 
 
-def test_flipped_bits_in_a_follower_database_are_repaired_at_its_next_start(cluster: ClusterProcesses) -> None:  # K84
+def test_flipped_bits_in_a_follower_database_are_repaired_at_its_next_start(cluster: ClusterProcesses) -> None:  # K13
     workload = Workload(cluster, timeout=2.0)
     with workload.running():
         workload.wait_for_acks(100)
@@ -164,7 +164,7 @@ def test_flipped_bits_in_a_follower_database_are_repaired_at_its_next_start(clus
     workload.check_files()
 
 
-def test_a_node_with_flipped_bits_in_its_journal_does_not_start(cluster: ClusterProcesses) -> None:  # K84
+def test_a_node_with_flipped_bits_in_its_journal_does_not_start(cluster: ClusterProcesses) -> None:  # K17
     workload = Workload(cluster, timeout=2.0)
     with workload.running():
         workload.wait_for_acks(100)

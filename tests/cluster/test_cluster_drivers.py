@@ -1,4 +1,4 @@
-"""SQL drivers on a cluster of real processes whose nodes are killed (SPEC D6, Q12, Q21): the driver reports the
+"""SQL drivers on a cluster of real processes whose nodes are killed (SPEC D2, D3, Q9, K4): the driver reports the
 outcome of each transaction correctly, and non-deterministic functions have the same results on every node."""
 
 from __future__ import annotations
@@ -173,12 +173,14 @@ def check(cluster: ClusterProcesses, project: str, outcomes: dict[str, str]) -> 
     assert len({position(node.data, project) for node in cluster.nodes.values()}) == 1
 
 
-def test_the_driver_reports_the_true_outcome_while_nodes_are_killed(cluster: ClusterProcesses) -> None:  # D6, Q12, Q21
+def test_the_driver_reports_the_true_outcome_while_nodes_are_killed(
+    cluster: ClusterProcesses,
+) -> None:  # D2, D3, Q9, K4
     run_transfers(cluster, 4, 1)
 
 
 @pytest.mark.long
-def test_the_driver_reports_the_true_outcome_in_forty_rounds(cluster: ClusterProcesses) -> None:  # D6, Q12, Q21
+def test_the_driver_reports_the_true_outcome_in_forty_rounds(cluster: ClusterProcesses) -> None:  # D2, D3, Q9, K4
     run_transfers(cluster, 40, 2)
 
 
@@ -246,7 +248,7 @@ class LossyProxy:
                 each.shutdown(socket.SHUT_RDWR)
 
 
-def test_a_replaced_leader_does_not_decide_the_outcome_of_a_lost_response(cluster: ClusterProcesses) -> None:  # K200
+def test_a_replaced_leader_does_not_decide_the_outcome_of_a_lost_response(cluster: ClusterProcesses) -> None:  # K5
     old = cluster.leader()
     node = next(each for each in cluster.running() if each is not old)
     project = node.request("POST", "/v1/projects", {"name": "counter"})[1]["id"]

@@ -1,4 +1,4 @@
-"""A cluster of real processes under kill -9, stops and restarts (SPEC K64): no acknowledged write is lost, none is
+"""A cluster of real processes under kill -9, stops and restarts (SPEC K1, K2): no acknowledged write is lost, none is
 applied twice, and the history is linearizable."""
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ def run_rounds(cluster: ClusterProcesses, count: int, seed: int, background: Bac
     workload.check_files()
 
 
-def test_killed_nodes_lose_no_acknowledged_write(cluster: ClusterProcesses) -> None:  # K64
+def test_killed_nodes_lose_no_acknowledged_write(cluster: ClusterProcesses) -> None:  # K1, K2
     run_rounds(cluster, ROUNDS, 1)
 
 
@@ -90,7 +90,7 @@ def requesting_snapshots(workload: Workload) -> Iterator[None]:
         requester.join()
 
 
-def test_snapshots_are_identical_after_nodes_were_killed(cluster: ClusterProcesses) -> None:  # K76, I14
+def test_snapshots_are_identical_after_nodes_were_killed(cluster: ClusterProcesses) -> None:  # K9, I4
     run_rounds(cluster, 4, 5, requesting_snapshots)
     folder = cluster["a"].data.parent
     names = [parse_name(path.name) for path in folder.glob("*/projects/*/snapshots/*")]
@@ -100,12 +100,12 @@ def test_snapshots_are_identical_after_nodes_were_killed(cluster: ClusterProcess
 
 
 @pytest.mark.long
-def test_killed_nodes_lose_no_acknowledged_write_in_a_hundred_rounds(cluster: ClusterProcesses) -> None:  # K64
+def test_killed_nodes_lose_no_acknowledged_write_in_a_hundred_rounds(cluster: ClusterProcesses) -> None:  # K1, K2
     run_rounds(cluster, LONG_ROUNDS, 2)
 
 
 @pytest.mark.long
-def test_wrong_clocks_lose_no_acknowledged_write(tmp_path: Path) -> None:  # K25, K64
+def test_wrong_clocks_lose_no_acknowledged_write(tmp_path: Path) -> None:  # K7
     cluster = ClusterProcesses(tmp_path)
     cluster["b"].fake_clock("+40d x1.1")
     cluster["c"].fake_clock("-40d x0.95")
@@ -138,7 +138,7 @@ def clocks_set(workload: Workload) -> Iterator[None]:
 
 
 @pytest.mark.long
-def test_jumping_clocks_lose_no_acknowledged_write(tmp_path: Path) -> None:  # K25, K64
+def test_jumping_clocks_lose_no_acknowledged_write(tmp_path: Path) -> None:  # K7
     cluster = ClusterProcesses(tmp_path)
     for node in "bc":
         cluster[node].set_time("+0s")
@@ -151,7 +151,7 @@ def test_jumping_clocks_lose_no_acknowledged_write(tmp_path: Path) -> None:  # K
     assert len(days) > 1, "the node's clock must have jumped"
 
 
-def test_a_paused_leader_is_replaced_and_serves_no_stale_read(cluster: ClusterProcesses) -> None:  # K65
+def test_a_paused_leader_is_replaced_and_serves_no_stale_read(cluster: ClusterProcesses) -> None:  # K2, K6
     workload = Workload(cluster, timeout=2.0)
     with workload.running():
         workload.wait_for_acks(20)
@@ -187,16 +187,16 @@ def pause_nodes(cluster: ClusterProcesses, rounds: int, most: float, seed: int) 
     workload.check_files()
 
 
-def test_briefly_paused_nodes_lose_no_acknowledged_write(cluster: ClusterProcesses) -> None:  # K65
+def test_briefly_paused_nodes_lose_no_acknowledged_write(cluster: ClusterProcesses) -> None:  # K2
     pause_nodes(cluster, 2, 2.0, 3)
 
 
 @pytest.mark.long
-def test_long_paused_nodes_lose_no_acknowledged_write(cluster: ClusterProcesses) -> None:  # K65
+def test_long_paused_nodes_lose_no_acknowledged_write(cluster: ClusterProcesses) -> None:  # K2
     pause_nodes(cluster, 20, 30.0, 4)
 
 
-def test_a_client_ahead_of_a_restarted_node_is_not_reset(cluster: ClusterProcesses) -> None:  # K69
+def test_a_client_ahead_of_a_restarted_node_is_not_reset(cluster: ClusterProcesses) -> None:  # K8
     """One node misses the last commits, and is alone for a while when the cluster restarts."""
     workload = Workload(cluster, timeout=2.0)
     with workload.running():
@@ -218,7 +218,7 @@ def test_a_client_ahead_of_a_restarted_node_is_not_reset(cluster: ClusterProcess
     workload.check()
 
 
-def test_five_nodes_work_without_two(tmp_path: Path) -> None:  # K64
+def test_five_nodes_work_without_two(tmp_path: Path) -> None:  # K2
     with cluster_processes(tmp_path, names="abcde") as five:
         workload = Workload(five)
         with workload.running():
@@ -234,7 +234,7 @@ def test_five_nodes_work_without_two(tmp_path: Path) -> None:  # K64
         workload.check_files()
 
 
-def test_a_rolling_restart_fails_no_client_that_retries(cluster: ClusterProcesses) -> None:  # K66
+def test_a_rolling_restart_fails_no_client_that_retries(cluster: ClusterProcesses) -> None:  # K11
     workload = Workload(cluster)
     with workload.running():
         for name in "abc":
@@ -246,7 +246,7 @@ def test_a_rolling_restart_fails_no_client_that_retries(cluster: ClusterProcesse
     workload.check()
 
 
-def test_the_linearizability_check_detects_a_stale_read() -> None:  # K64
+def test_the_linearizability_check_detects_a_stale_read() -> None:  # K6
     write = [Operation(0, 1, "write", "a"), Operation(2, 3, "write", "b")]
     assert linearizable([*write, Operation(4, 5, "read", "b")])
     assert linearizable([*write, Operation(2.5, 2.6, "read", "a"), Operation(2.7, 2.8, "read", "b")])

@@ -19,7 +19,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessClust
         yield created
 
 
-def test_named_versions_restores_and_forks_work_at_any_node(cluster: InProcessCluster) -> None:  # H1, H4, H16
+def test_named_versions_restores_and_forks_work_at_any_node(cluster: InProcessCluster) -> None:  # H2, H5, K4
     project = cluster.project()
     a, b, c = (HttpProject.existing(cluster[node], project) for node in "abc")
     first = b.do(["i", "note", ["a"], {"text": "one"}])
@@ -44,14 +44,14 @@ def test_named_versions_restores_and_forks_work_at_any_node(cluster: InProcessCl
     assert len(digests) == 1
 
 
-def test_a_project_creation_can_be_repeated_at_another_node(cluster: InProcessCluster) -> None:  # L350
+def test_a_project_creation_can_be_repeated_at_another_node(cluster: InProcessCluster) -> None:  # L12
     body = {"name": "created once", "id": ["c" * 32, 1]}
     answers = [cluster[node].http.post("/v1/projects", json=body) for node in "abc"]
     assert [answer.status_code for answer in answers] == [201, 201, 201]
     assert len({answer.json()["id"] for answer in answers}) == 1
 
 
-def test_merges_work_at_any_node(cluster: InProcessCluster) -> None:  # H16, H21
+def test_merges_work_at_any_node(cluster: InProcessCluster) -> None:  # K4, H9
     project = cluster.project()
     plans = [HttpProject.existing(cluster[node], project) for node in "abc"]
     plans[0].do(["i", "note", ["a"], {"text": "one"}])
@@ -66,7 +66,7 @@ def test_merges_work_at_any_node(cluster: InProcessCluster) -> None:  # H16, H21
         assert plan.rows(NOTES) == [["a", "forked"]]
 
 
-def test_a_follower_that_missed_renames_forwards_an_old_edit(cluster: InProcessCluster) -> None:  # C608, C609, S780
+def test_a_follower_that_missed_renames_forwards_an_old_edit(cluster: InProcessCluster) -> None:  # C14, E10
     project = cluster["a"].http.post("/v1/projects", json={"name": "renamed"}).json()["id"]
     a, c = (HttpProject.existing(cluster[node], project) for node in "ac")
     a.rows("CREATE TABLE item(id TEXT PRIMARY KEY, name TEXT)")

@@ -1,4 +1,4 @@
-"""Mutations of 100,000 rows in a cluster of real processes (SPEC K280)."""
+"""Mutations of 100,000 rows in a cluster of real processes (SPEC K4)."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ CONTRACT: dict[str, Any] = {
 
 
 @pytest.mark.long
-def test_a_hundred_thousand_rows_are_committed_on_every_node(tmp_path: Path) -> None:  # K280
+def test_a_hundred_thousand_rows_are_committed_on_every_node(tmp_path: Path) -> None:  # K4
     client = secrets.token_hex(16)
     with cluster_processes(tmp_path) as cluster:
         follower = next(node for node in cluster.running() if node is not cluster.leader())

@@ -1,4 +1,4 @@
-"""Nodes that join, leave, and return without their data (SPEC K62, K67)."""
+"""Nodes that join, leave, and return without their data (SPEC K10, K12)."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def cluster(tmp_path: Path) -> Iterator[ClusterProcesses]:
 
 
 @pytest.mark.parametrize("acked", [1, 30])
-def test_a_wiped_node_rejoins_as_a_new_member(cluster: ClusterProcesses, acked: int) -> None:  # K62, K67
+def test_a_wiped_node_rejoins_as_a_new_member(cluster: ClusterProcesses, acked: int) -> None:  # K10
     workload = Workload(cluster)
     with workload.running():
         workload.wait_for_acks(acked)
@@ -78,7 +78,7 @@ def start_from_old_files(cluster: ClusterProcesses, workload: Workload, victim: 
     return not victim.alive
 
 
-def test_a_node_restored_from_an_older_copy_loses_no_data(cluster: ClusterProcesses) -> None:  # K23, K67
+def test_a_node_restored_from_an_older_copy_loses_no_data(cluster: ClusterProcesses) -> None:  # K10, K17
     workload = Workload(cluster)
     with workload.running():
         workload.wait_for_acks(20)
@@ -96,7 +96,7 @@ def test_a_node_restored_from_an_older_copy_loses_no_data(cluster: ClusterProces
     workload.check_files()
 
 
-def test_a_node_joins_and_another_leaves_during_writes(cluster: ClusterProcesses) -> None:  # K67
+def test_a_node_joins_and_another_leaves_during_writes(cluster: ClusterProcesses) -> None:  # K12
     workload = Workload(cluster)
     with workload.running():
         workload.wait_for_acks(30)
@@ -151,7 +151,7 @@ def members(cluster: ClusterProcesses) -> list[dict[str, object]]:
     return found
 
 
-def test_leadership_can_be_transferred_to_a_given_node_from_any_node(cluster: ClusterProcesses) -> None:  # K66
+def test_leadership_can_be_transferred_to_a_given_node_from_any_node(cluster: ClusterProcesses) -> None:  # K11
     for via in ("leader", "heir", "third"):
         wait_until_converged(cluster)
         leader = cluster.leader().name
@@ -162,7 +162,7 @@ def test_leadership_can_be_transferred_to_a_given_node_from_any_node(cluster: Cl
         assert cluster.leader().name == successor
 
 
-def test_invalid_membership_changes_are_rejected_with_a_reason(cluster: ClusterProcesses) -> None:  # K17, K66
+def test_invalid_membership_changes_are_rejected_with_a_reason(cluster: ClusterProcesses) -> None:  # K12
     leader = cluster.leader().name
     wait_until_converged(cluster)
     for place in "abc":

@@ -1,4 +1,4 @@
-"""Network partitions of every kind (SPEC K80 to K82). Each node is a real process in its own network namespace. Writers
+"""Network partitions of every kind (SPEC K3, K18). Each node is a real process in its own network namespace. Writers
 and listeners can always reach every node, even when the nodes cannot reach each other."""
 
 from __future__ import annotations
@@ -210,26 +210,26 @@ def cut_and_heal_five(folder: Path, cuts: Sequence[Cut], seconds: float) -> None
         cut_and_heal(wires, cluster, cuts, seconds)
 
 
-def test_five_nodes_lose_nothing_in_a_partition(tmp_path: Path) -> None:  # K80, K82
+def test_five_nodes_lose_nothing_in_a_partition(tmp_path: Path) -> None:  # K3, K18
     cut_and_heal_five(tmp_path, (two_and_three, two_one_two), SHORT)
 
 
 @pytest.mark.long
-def test_five_nodes_lose_nothing_in_any_partition(tmp_path: Path) -> None:  # K80
+def test_five_nodes_lose_nothing_in_any_partition(tmp_path: Path) -> None:  # K3
     cut_and_heal_five(tmp_path, 2 * FIVE_CUTS, SHORT)
 
 
-def test_no_acknowledged_write_is_lost_in_partitions(wires: Network, cluster: ClusterProcesses) -> None:  # K80, K82
+def test_no_acknowledged_write_is_lost_in_partitions(wires: Network, cluster: ClusterProcesses) -> None:  # K3, K18
     cut_and_heal(wires, cluster, CUTS, SHORT)
 
 
 @pytest.mark.long
-def test_no_acknowledged_write_is_lost_in_long_partitions(wires: Network, cluster: ClusterProcesses) -> None:  # K80
+def test_no_acknowledged_write_is_lost_in_long_partitions(wires: Network, cluster: ClusterProcesses) -> None:  # K3
     cut_and_heal(wires, cluster, 5 * CUTS, LONG)
 
 
 def test_the_driver_continues_at_another_host_if_its_own_loses_the_network(wires: Network, tmp_path: Path) -> None:
-    # D6
+    # D2
     names = [f"--name={host}" for host in ("127.0.0.1", *map(wires.address, "abc"))]
     with cluster_processes(tmp_path, *names, network=wires) as cluster, ExitStack() as relays:
         leader = cluster.leader()
@@ -277,10 +277,10 @@ def wait_for_catch_up(cluster: ClusterProcesses, workload: Workload, name: str) 
     cluster[name].wait_for_path(f"/v1/projects/{workload.project}?level=strict")
 
 
-def test_an_isolated_leader_catches_up_with_a_large_backlog(wires: Network, cluster: ClusterProcesses) -> None:  # K81
+def test_an_isolated_leader_catches_up_with_a_large_backlog(wires: Network, cluster: ClusterProcesses) -> None:  # K3
     backlog(wires, cluster, 8)
 
 
 @pytest.mark.long
-def test_an_isolated_leader_catches_up_with_a_huge_backlog(wires: Network, cluster: ClusterProcesses) -> None:  # K81
+def test_an_isolated_leader_catches_up_with_a_huge_backlog(wires: Network, cluster: ClusterProcesses) -> None:  # K3
     backlog(wires, cluster, 50)

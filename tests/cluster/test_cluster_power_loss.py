@@ -1,4 +1,4 @@
-"""Power loss of a whole cluster (SPEC K85): all nodes lose their unsynced writes at the same time."""
+"""Power loss of a whole cluster (SPEC K1): all nodes lose their unsynced writes at the same time."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def drop_unsynced_writes(node: NodeProcess, rng: random.Random) -> None:
 
 
 @pytest.mark.parametrize("seed", range(2))
-def test_acknowledged_writes_survive_a_power_loss_of_all_nodes(cluster: ClusterProcesses, seed: int) -> None:  # K85
+def test_acknowledged_writes_survive_a_power_loss_of_all_nodes(cluster: ClusterProcesses, seed: int) -> None:  # K1
     rng = random.Random(seed)
     workload = Workload(cluster, timeout=2.0)
     with workload.running():

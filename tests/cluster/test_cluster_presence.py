@@ -1,4 +1,4 @@
-"""Presence and signals across the nodes of a cluster (SPEC K63)."""
+"""Presence and signals across the nodes of a cluster (SPEC W3)."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def receive(ws: LiveSocket, kind: str) -> dict[str, Any]:
     return message
 
 
-def test_presence_is_seen_on_every_node_and_ends_with_its_owner(cluster: InProcessCluster) -> None:  # K63
+def test_presence_is_seen_on_every_node_and_ends_with_its_owner(cluster: InProcessCluster) -> None:  # W3
     project = cluster.project()
     with cluster["b"].open(project) as ben:
         with cluster["c"].open(project) as cleo:
@@ -38,7 +38,7 @@ def test_presence_is_seen_on_every_node_and_ends_with_its_owner(cluster: InProce
         assert receive(ben, "presence")["peers"] == {cleo.client: None}
 
 
-def test_new_clients_see_the_users_of_other_nodes(cluster: InProcessCluster) -> None:  # K63
+def test_new_clients_see_the_users_of_other_nodes(cluster: InProcessCluster) -> None:  # W3
     project = cluster.project()
     with cluster["b"].open(project) as ben:
         ben.send("presence", state="here")
@@ -49,7 +49,7 @@ def test_new_clients_see_the_users_of_other_nodes(cluster: InProcessCluster) -> 
             assert received["peers"] == {ben.client: "here"} and received["users"] == {ben.client: LOCAL}
 
 
-def test_a_signal_reaches_the_clients_of_every_node(cluster: InProcessCluster) -> None:  # K63
+def test_a_signal_reaches_the_clients_of_every_node(cluster: InProcessCluster) -> None:  # W3
     project = cluster.project()
     with cluster["a"].open(project) as ann, cluster["b"].open(project) as ben, cluster["c"].open(project) as cleo:
         ben.send("signal", topic="look", data=[1, 2])
@@ -58,7 +58,7 @@ def test_a_signal_reaches_the_clients_of_every_node(cluster: InProcessCluster) -
             assert (received["from"], received["by"], received["data"]) == (ben.client, LOCAL, [1, 2])
 
 
-def test_a_user_who_switches_nodes_stays_present(cluster: InProcessCluster) -> None:  # K63
+def test_a_user_who_switches_nodes_stays_present(cluster: InProcessCluster) -> None:  # W3
     audience = PresenceFeed(Limits())
     cleo = Sender("cleo", "editor")
     assert audience.publish_remote("b", "c1", cleo, b"1")

@@ -1,4 +1,4 @@
-"""Client programs on a cluster whose nodes are killed (SPEC D6, D8, D10, D18): bulk inserts, prepared statements,
+"""Client programs on a cluster whose nodes are killed (SPEC D2, D3, D4): bulk inserts, prepared statements,
 HA USE, read-your-writes, and the feed."""
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ def when_written(cluster: ClusterProcesses, project: str, killed: str) -> thread
 @pytest.mark.parametrize("at", ["leader", "follower"])
 def test_a_bulk_insert_survives_the_loss_of_the_leader_without_duplicates(
     cluster: ClusterProcesses, project: str, at: str
-) -> None:  # D6, D7
+) -> None:  # D1, D2
     leader = cluster.leader().name
     first = leader if at == "leader" else followers(cluster)[0]
     ann = connect(url(cluster, project, first), timeout=TIMEOUT, autocommit=True)
@@ -92,7 +92,7 @@ def test_a_bulk_insert_survives_the_loss_of_the_leader_without_duplicates(
     ann.close()
 
 
-def test_a_transaction_lost_with_the_leader_can_be_repeated(cluster: ClusterProcesses, project: str) -> None:  # D6, Q21
+def test_a_transaction_lost_with_the_leader_can_be_repeated(cluster: ClusterProcesses, project: str) -> None:  # D2, K4
     leader = cluster.leader()
     ann = connect(url(cluster, project, followers(cluster)[0]), timeout=TIMEOUT)
 
@@ -115,7 +115,7 @@ def test_a_transaction_lost_with_the_leader_can_be_repeated(cluster: ClusterProc
 
 def test_a_connection_keeps_its_statements_and_writes_at_another_node(
     cluster: ClusterProcesses, project: str
-) -> None:  # D6, D8, D18, Q22
+) -> None:  # D2, K6
     other = secrets.token_hex(8)
     ann = connect(url(cluster, project, *followers(cluster)), timeout=TIMEOUT, autocommit=True)
     ann.execute("HA CREATE DB ?", (other,))
@@ -140,9 +140,7 @@ def test_a_connection_keeps_its_statements_and_writes_at_another_node(
     ann.close()
 
 
-def test_a_feed_delivers_each_commit_once_while_nodes_are_killed(
-    cluster: ClusterProcesses, project: str
-) -> None:  # D10
+def test_a_feed_delivers_each_commit_once_while_nodes_are_killed(cluster: ClusterProcesses, project: str) -> None:  # D4
     leader = cluster.leader().name
     (mine, third) = followers(cluster)
     ann = connect(url(cluster, project, third), timeout=TIMEOUT, autocommit=True)

@@ -1,4 +1,4 @@
-"""SQL at any node of a cluster; the leader executes what only it can do (SPEC K56, Q21)."""
+"""SQL at any node of a cluster; the leader executes what only it can do (SPEC K4)."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def sql_project(cluster: InProcessCluster) -> str:
 
 @pytest.mark.parametrize("node", "abc")
 @pytest.mark.parametrize("mode", ["deferred", "immediate"])
-def test_transactions_work_at_any_node(cluster: InProcessCluster, node: str, mode: str) -> None:  # Q21
+def test_transactions_work_at_any_node(cluster: InProcessCluster, node: str, mode: str) -> None:  # K4
     project = cluster.project()
     with connect_to(cluster, node, project) as ann:
         ann.begin(mode)
@@ -72,7 +72,7 @@ def test_transactions_work_at_any_node(cluster: InProcessCluster, node: str, mod
 
 def test_transactions_at_different_nodes_do_not_see_each_other_and_conflict(
     cluster: InProcessCluster,
-) -> None:  # Q10, Q21
+) -> None:  # Q10, K4
     project = cluster.project()
     ann = connect_to(cluster, "b", project)
     ben = connect_to(cluster, "c", project)
@@ -94,7 +94,7 @@ def test_transactions_at_different_nodes_do_not_see_each_other_and_conflict(
 
 def test_a_rejection_at_a_follower_names_the_statement_and_leaves_the_transaction_open(
     cluster: InProcessCluster,
-) -> None:  # Q11, Q21
+) -> None:  # Q11, K4
     with connect_to(cluster, "b", cluster.project()) as ann:
         ann.begin()
         ann.execute(INSERT, ("a", "one"))
@@ -105,7 +105,7 @@ def test_a_rejection_at_a_follower_names_the_statement_and_leaves_the_transactio
         assert ann.execute(ALL).fetchall() == [("a", "one")]
 
 
-def test_a_follower_reports_the_errors_of_a_transaction_like_the_leader(cluster: InProcessCluster) -> None:  # Q21
+def test_a_follower_reports_the_errors_of_a_transaction_like_the_leader(cluster: InProcessCluster) -> None:  # K4
     project = cluster.project()
     answers = {}
     for node in "ab":
@@ -121,7 +121,7 @@ def test_a_follower_reports_the_errors_of_a_transaction_like_the_leader(cluster:
     assert (lost["error"]["code"], lost["version"]) == ("lease_expired", answers["a"][2]["version"])
 
 
-def test_prepared_statements_of_a_follower_run_in_its_transactions(cluster: InProcessCluster) -> None:  # Q16, Q21
+def test_prepared_statements_of_a_follower_run_in_its_transactions(cluster: InProcessCluster) -> None:  # K4
     with connect_to(cluster, "c", cluster.project(), autocommit=False) as ann:
         for number in range(5):
             ann.execute(INSERT, (str(number), "ä\0"))
@@ -133,7 +133,7 @@ def test_prepared_statements_of_a_follower_run_in_its_transactions(cluster: InPr
 
 
 @pytest.mark.parametrize("node", "abc")
-def test_tables_can_be_changed_at_any_node(cluster: InProcessCluster, node: str) -> None:  # K56, Q17
+def test_tables_can_be_changed_at_any_node(cluster: InProcessCluster, node: str) -> None:  # K4, Q13
     project = sql_project(cluster)
     with connect_to(cluster, node, project) as ann:
         ann.execute("CREATE TABLE city(id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT NOT NULL)")
@@ -147,7 +147,7 @@ def test_tables_can_be_changed_at_any_node(cluster: InProcessCluster, node: str)
 
 
 @pytest.mark.parametrize("node", "bc")
-def test_http_statements_run_at_the_node_that_receives_them(cluster: InProcessCluster, node: str) -> None:  # K56
+def test_http_statements_run_at_the_node_that_receives_them(cluster: InProcessCluster, node: str) -> None:  # K4
     project = cluster.project()
     write = {"statements": [{"sql": INSERT + " RETURNING id", "params": ["a", "one"]}]}
     answer = cluster[node].http.post(f"/v1/projects/{project}/sql", json=write)
@@ -159,7 +159,7 @@ def test_http_statements_run_at_the_node_that_receives_them(cluster: InProcessCl
         ]
 
 
-def test_a_lost_leader_ends_a_transaction_but_not_the_connection(cluster: InProcessCluster) -> None:  # Q13, Q21
+def test_a_lost_leader_ends_a_transaction_but_not_the_connection(cluster: InProcessCluster) -> None:  # Q12, K4
     project = cluster.project()
     ann = connect_to(cluster, "b", project)
     ben = connect_to(cluster, "c", project, autocommit=True)
@@ -177,7 +177,7 @@ def test_a_lost_leader_ends_a_transaction_but_not_the_connection(cluster: InProc
     assert ann.execute(ALL).fetchall() == [("c", "kept"), ("d", "kept")]
 
 
-def test_a_commit_interrupted_by_a_leader_change_can_be_retried(cluster: InProcessCluster) -> None:  # Q12, Q21
+def test_a_commit_interrupted_by_a_leader_change_can_be_retried(cluster: InProcessCluster) -> None:  # Q9, K4
     project = cluster.project()
     ann = connect_to(cluster, "b", project)
     ann.begin()
@@ -204,7 +204,7 @@ def caught_commit(connection: Connection, outcomes: list[str | None]) -> None:
         outcomes.append(problem.code)
 
 
-def test_a_disconnected_client_of_a_follower_releases_its_lock(cluster: InProcessCluster) -> None:  # Q13, Q21
+def test_a_disconnected_client_of_a_follower_releases_its_lock(cluster: InProcessCluster) -> None:  # Q12, K4
     project = cluster.project()
     ann = connect_to(cluster, "b", project)
     ann.begin("immediate")
@@ -216,7 +216,7 @@ def test_a_disconnected_client_of_a_follower_releases_its_lock(cluster: InProces
 
 def test_a_client_that_leaves_a_follower_during_begin_holds_no_lock(
     cluster: InProcessCluster, monkeypatch: pytest.MonkeyPatch
-) -> None:  # Q13, Q21
+) -> None:  # Q12, K4
     monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(600.0, 600.0))
     project = cluster.project()
     with connect_to(cluster, "a", project, autocommit=True) as ben:
@@ -226,7 +226,7 @@ def test_a_client_that_leaves_a_follower_during_begin_holds_no_lock(
             ben.execute(INSERT, (str(number), "ben"))
 
 
-def test_an_oversized_response_is_rejected_and_the_transaction_continues(cluster: InProcessCluster) -> None:  # Q21
+def test_an_oversized_response_is_rejected_and_the_transaction_continues(cluster: InProcessCluster) -> None:  # K4
     with connect_to(cluster, "b", cluster.project()) as ann:
         ann.begin()
         with pytest.raises(Exception, match="exceed 16 MiB"):
@@ -238,7 +238,7 @@ def test_an_oversized_response_is_rejected_and_the_transaction_continues(cluster
         ann.rollback()
 
 
-def test_a_client_that_switches_nodes_reads_its_earlier_writes(cluster: InProcessCluster) -> None:  # Q22
+def test_a_client_that_switches_nodes_reads_its_earlier_writes(cluster: InProcessCluster) -> None:  # K6
     project = sql_project(cluster)
     for mode, table in (("read_only", "one"), ("deferred", "two")):
         with connect_to(cluster, "a", project, autocommit=True) as ann:
@@ -252,7 +252,7 @@ def test_a_client_that_switches_nodes_reads_its_earlier_writes(cluster: InProces
         ann.close()
 
 
-def test_a_feed_that_switches_nodes_waits_for_a_lagging_node(cluster: InProcessCluster) -> None:  # W13
+def test_a_feed_that_switches_nodes_waits_for_a_lagging_node(cluster: InProcessCluster) -> None:  # K8
     project = cluster.project()
     with connect_to(cluster, "a", project, autocommit=True) as ann:
         cluster.memory.cut("c")
@@ -272,7 +272,7 @@ def test_a_feed_that_switches_nodes_waits_for_a_lagging_node(cluster: InProcessC
         assert asyncio.run(scenario()) == [ann.version, True]
 
 
-def test_each_socket_can_have_a_transaction(cluster: InProcessCluster) -> None:  # Q15, Q21
+def test_each_socket_can_have_a_transaction(cluster: InProcessCluster) -> None:  # K4
     project = cluster.project()
     several = [connect_to(cluster, "b", project) for _ in range(70)]
     for each in several:
@@ -283,7 +283,7 @@ def test_each_socket_can_have_a_transaction(cluster: InProcessCluster) -> None: 
         each.close()
 
 
-def test_unprocessed_statements_are_retried_after_an_election(cluster: InProcessCluster) -> None:  # D6
+def test_unprocessed_statements_are_retried_after_an_election(cluster: InProcessCluster) -> None:  # D2
     project = sql_project(cluster)
     ann = connect_to(cluster, "b", project)
     cluster.memory.cut("a", "b")
@@ -302,7 +302,7 @@ def test_unprocessed_statements_are_retried_after_an_election(cluster: InProcess
     ben.close()
 
 
-def test_each_node_searches_its_own_index(cluster: InProcessCluster) -> None:  # T6
+def test_each_node_searches_its_own_index(cluster: InProcessCluster) -> None:  # T1
     created = cluster["a"].http.post("/v1/projects", json={"name": secrets.token_hex(8), "contract": trees().document})
     project = created.json()["id"]
     for number, word in enumerate(("oak", "elm", "oak")):

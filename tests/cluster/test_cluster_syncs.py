@@ -1,4 +1,4 @@
-"""Disks that fail to sync (SPEC K88), once or permanently, injected into real processes with strace. A process must not
+"""Disks that fail to sync (SPEC K17), once or permanently, injected into real processes with strace. A process must not
 retry after a failed sync, because the second attempt may report success without having written the data (Rebello et
 al., "Can Applications Recover from fsync Failures?", USENIX ATC 2020)."""
 
@@ -66,7 +66,7 @@ def wait_for_exit(node: NodeProcess) -> None:
 def test_a_node_whose_journal_cannot_be_synced_exits_without_data_loss(
     cluster: ClusterProcesses, who: str, when: str
 ) -> None:
-    # K11, K88
+    # K17
     workload = Workload(cluster, timeout=1.0)
     with workload.running():
         workload.wait_for_acks(20)
@@ -85,7 +85,7 @@ def test_a_node_whose_journal_cannot_be_synced_exits_without_data_loss(
 @pytest.mark.parametrize("when", ["once", "always"])
 def test_a_node_whose_projects_cannot_be_synced_exits_without_data_loss(
     cluster: ClusterProcesses, when: str
-) -> None:  # K88
+) -> None:  # K17
     workload = Workload(cluster, timeout=1.0)
     with workload.running():
         workload.wait_for_acks(20)

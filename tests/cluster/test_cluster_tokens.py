@@ -1,4 +1,4 @@
-"""A cluster with keys: the leader sees the identity of a user at any node (SPEC K75)."""
+"""A cluster with keys: the leader sees the identity of a user at any node (SPEC P3)."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterWithKey
         yield ClusterWithKeys(cluster, load_keys(path))
 
 
-def test_followers_require_the_same_rights_as_the_leader(secured: ClusterWithKeys) -> None:  # K75
+def test_followers_require_the_same_rights_as_the_leader(secured: ClusterWithKeys) -> None:  # P3
     project = secured.project
     reader = secured.make("rita", {project: "reader"})
     outsider = secured.make("sam", {"other": "owner"})
@@ -67,7 +67,7 @@ def test_followers_require_the_same_rights_as_the_leader(secured: ClusterWithKey
 
 
 @pytest.mark.parametrize("node", "abc")
-def test_readers_can_read_but_not_write_in_transactions(secured: ClusterWithKeys, node: str) -> None:  # K75, Q6
+def test_readers_can_read_but_not_write_in_transactions(secured: ClusterWithKeys, node: str) -> None:  # P3
     project = secured.project
     reader = secured.make("rita", {secured.project: "reader"})
     at = f"/{project}/transactions"
@@ -92,7 +92,7 @@ def test_readers_can_read_but_not_write_in_transactions(secured: ClusterWithKeys
     engine.dispose()
 
 
-def test_a_user_who_loses_write_access_cannot_commit(secured: ClusterWithKeys) -> None:  # K75, Q6
+def test_a_user_who_loses_write_access_cannot_commit(secured: ClusterWithKeys) -> None:  # P3
     at = f"/{secured.project}/transactions"
     editor = secured.make("eric", {secured.project: "editor"})
     reader = secured.make("eric", {secured.project: "reader"})
@@ -105,7 +105,7 @@ def test_a_user_who_loses_write_access_cannot_commit(secured: ClusterWithKeys) -
         assert codes == [403, 200]
 
 
-def test_partial_edit_rights_apply_through_followers(secured: ClusterWithKeys) -> None:  # K75, P15
+def test_partial_edit_rights_apply_through_followers(secured: ClusterWithKeys) -> None:  # P6
     project = secured.project
     for node in secured.followers:
         eva = secured.make("eva", {project: "reader"}, edits=["note.text"])
@@ -119,7 +119,7 @@ def test_partial_edit_rights_apply_through_followers(secured: ClusterWithKeys) -
         assert [answer.status_code for answer in responses] == [200, 403]
 
 
-def test_writes_through_a_follower_keep_their_author(secured: ClusterWithKeys) -> None:  # K75
+def test_writes_through_a_follower_keep_their_author(secured: ClusterWithKeys) -> None:
     project = secured.project
     for node in secured.followers:
         ada = secured.make(f"ada at {node}", {project: "editor"})
@@ -131,7 +131,7 @@ def test_writes_through_a_follower_keep_their_author(secured: ClusterWithKeys) -
         assert [commit["by"] for commit in commits[-1:]] == [f"ada at {node}"]
 
 
-def test_a_token_is_renewed_at_a_follower(secured: ClusterWithKeys) -> None:  # K75
+def test_a_token_is_renewed_at_a_follower(secured: ClusterWithKeys) -> None:  # P8
     project = secured.project
     node = secured.followers[0]
     with secured.cluster[node].open(project, secured.make("eve", {project: "reader"})) as ws:

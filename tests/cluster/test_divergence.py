@@ -1,4 +1,4 @@
-"""Diverged replicas: they are detected, the majority decides, and the others copy its state (SPEC K70 to K73)."""
+"""Diverged replicas: they are detected, the majority decides, and the others copy its state (SPEC K13, K14)."""
 
 from __future__ import annotations
 
@@ -32,32 +32,32 @@ def verdict(*digests: dict[int, bytes] | None, members: int = 3, seq: int | None
     return vote("a", dict(zip("abcde", digests, strict=False)), members, seq).result
 
 
-def test_the_majority_digest_wins() -> None:  # K70
+def test_the_majority_digest_wins() -> None:  # K13
     assert verdict({7: X}, {7: X}, {7: Y}) == "agrees"
     assert vote("a", {"a": {7: Y}, "b": {7: X}, "c": {7: X}}, 3) == ReplicaVote("differs", frozenset("bc"))
     assert verdict({7: X}, {7: X}) == "agrees"
     assert verdict({7: X}, {7: Y}, {7: Y}, {7: X}, {7: X}, members=5) == "agrees"
 
 
-def test_a_missing_response_can_leave_the_vote_undecided() -> None:  # K70
+def test_a_missing_response_can_leave_the_vote_undecided() -> None:  # K13
     assert verdict({7: X}, {7: Y}) == "undecided"
     assert verdict({7: X}) == "undecided"
     assert verdict(None, {7: X}) == "undecided"
 
 
-def test_there_is_no_winner_if_no_majority_agrees(  # K72
+def test_there_is_no_winner_if_no_majority_agrees(  # K14
 ) -> None:
     assert verdict({7: X}, {7: Y}, {7: Z}) == "no_majority"
     assert verdict({7: X}, {7: X}, {7: Y}, {7: Y}, {7: Z}, members=5) == "no_majority"
 
 
-def test_a_node_without_a_digest_differs_from_two_that_agree() -> None:  # K70
+def test_a_node_without_a_digest_differs_from_two_that_agree() -> None:  # K13
     assert verdict(None, {7: X}, {7: X}) == "differs"
     assert verdict({6: X}, {6: X, 7: X}, {6: X, 7: X}, seq=7) == "differs"
     assert verdict({8: X}, {7: X}, {7: X}, seq=7) == "undecided"
 
 
-def test_the_newest_entry_known_to_a_majority_is_compared() -> None:  # K70
+def test_the_newest_entry_known_to_a_majority_is_compared() -> None:  # K13
     assert verdict({6: X, 7: Y}, {6: X, 7: Y}, {6: X}) == "agrees"
     assert verdict({1: X}, {2: X}, {3: X}) == "undecided"
 
@@ -68,7 +68,7 @@ def cluster(tmp_path: Path) -> Iterator[InProcessCluster]:
         yield created
 
 
-def test_a_follower_with_wrong_rows_rebuilds_them_from_its_log(cluster: InProcessCluster) -> None:  # K60
+def test_a_follower_with_wrong_rows_rebuilds_them_from_its_log(cluster: InProcessCluster) -> None:  # K13
     project = cluster.project()
     write(cluster, "a", project, "one")
     texts(cluster, "c", project, "?level=strict")
@@ -78,7 +78,7 @@ def test_a_follower_with_wrong_rows_rebuilds_them_from_its_log(cluster: InProces
 
 
 @pytest.mark.parametrize("node", "bc")
-def test_a_follower_with_a_wrong_log_fetches_it_again(cluster: InProcessCluster, node: str) -> None:  # K70, K71
+def test_a_follower_with_a_wrong_log_fetches_it_again(cluster: InProcessCluster, node: str) -> None:  # K13
     project = cluster.project()
     write(cluster, "a", project, "one")
     texts(cluster, node, project, "?level=strict")
@@ -93,7 +93,7 @@ def test_a_follower_with_a_wrong_log_fetches_it_again(cluster: InProcessCluster,
     assert write(cluster, node, project, "three", row="k", counter=3) == 4
 
 
-def test_a_repaired_node_searches_the_correct_rows(cluster: InProcessCluster) -> None:  # K71, T3
+def test_a_repaired_node_searches_the_correct_rows(cluster: InProcessCluster) -> None:  # K13, T2
     contract = copy.deepcopy(NOTES)
     contract["properties"]["note"]["x-sql"] = {"fulltext": ["text"]}
     project = cluster.project(contract=contract)
@@ -112,7 +112,7 @@ def test_a_repaired_node_searches_the_correct_rows(cluster: InProcessCluster) ->
     assert (found("bad"), found("one"), found("two")) == (0, 1, 1)
 
 
-def test_a_diverged_leader_steps_down_and_fetches_the_project(cluster: InProcessCluster) -> None:  # K70, K71
+def test_a_diverged_leader_steps_down_and_fetches_the_project(cluster: InProcessCluster) -> None:  # K13
     project = cluster.project()
     write(cluster, "a", project, "one")
     (leader,) = [node for node in "abc" if cluster.node(node).cluster.leading]
@@ -127,7 +127,7 @@ def test_a_diverged_leader_steps_down_and_fetches_the_project(cluster: InProcess
     assert write(cluster, leader, project, "three", row="k", counter=3) == 4
 
 
-def test_a_log_without_a_synced_entry_is_detected_and_fetched(cluster: InProcessCluster) -> None:  # K70
+def test_a_log_without_a_synced_entry_is_detected_and_fetched(cluster: InProcessCluster) -> None:  # K13
     project = cluster.project()
     write(cluster, "a", project, "one")
     texts(cluster, "c", project, "?level=strict")
@@ -138,7 +138,7 @@ def test_a_log_without_a_synced_entry_is_detected_and_fetched(cluster: InProcess
     assert texts(cluster, "c", project) == ["one", "two"]
 
 
-def test_a_project_without_a_majority_is_unavailable_on_every_node(cluster: InProcessCluster) -> None:  # K72
+def test_a_project_without_a_majority_is_unavailable_on_every_node(cluster: InProcessCluster) -> None:  # K14
     project = cluster.project()
     other = cluster.project()
     write(cluster, "a", project, "one")
@@ -158,7 +158,7 @@ def test_a_project_without_a_majority_is_unavailable_on_every_node(cluster: InPr
 
 def test_a_node_with_a_diverged_catalog_stops_and_fetches_it_at_the_next_start(
     cluster: InProcessCluster,
-) -> None:  # K73
+) -> None:  # K13
     project = cluster.project()
     ended: list[str] = []
     cluster["c"].app.on_fatal_error.append(ended.append)
@@ -179,7 +179,7 @@ def test_a_node_with_a_diverged_catalog_stops_and_fetches_it_at_the_next_start(
     assert (cluster.folder / "c" / "catalog" / "log.db.diverged").exists()
 
 
-def test_nodes_that_have_left_do_not_count(tmp_path: Path) -> None:  # K70
+def test_nodes_that_have_left_do_not_count(tmp_path: Path) -> None:  # K13
     with MemoryCluster(*"abcde").running() as memory:
         cluster = InProcessCluster(tmp_path, memory, "abcde")
         cluster.start()
@@ -205,7 +205,7 @@ def test_nodes_that_have_left_do_not_count(tmp_path: Path) -> None:  # K70
             cluster.stop()
 
 
-def test_removing_a_member_again_completes_an_interrupted_removal(cluster: InProcessCluster) -> None:  # K67
+def test_removing_a_member_again_completes_an_interrupted_removal(cluster: InProcessCluster) -> None:  # K12
     first = next(node for node in "abc" if cluster.node(node).cluster.leading)
     gone = next(node for node in "abc" if node != first)
     wait_for(lambda: gone in cluster.node(first).catalog.nodes)
@@ -214,7 +214,7 @@ def test_removing_a_member_again_completes_an_interrupted_removal(cluster: InPro
     wait_for(lambda: gone not in cluster.node(first).catalog.nodes)
 
 
-def test_members_know_nodes_that_are_not_registered(cluster: InProcessCluster) -> None:  # K67
+def test_members_know_nodes_that_are_not_registered(cluster: InProcessCluster) -> None:  # K12
     first = next(node for node in "abc" if cluster.node(node).cluster.leading)
     lost, other = (node for node in "abc" if node != first)
     wait_for((cluster.folder / lost / "member").exists)
@@ -223,7 +223,7 @@ def test_members_know_nodes_that_are_not_registered(cluster: InProcessCluster) -
     assert cluster.run(first, cluster.node(first).links.request(other, FetchIncarnations(), 10.0))[lost] == 1
 
 
-def test_a_leadership_transfer_returns_the_new_leader(cluster: InProcessCluster) -> None:  # K66
+def test_a_leadership_transfer_returns_the_new_leader(cluster: InProcessCluster) -> None:  # K11
     successor = next(node for node in "abc" if not cluster.node(node).cluster.leading)
     result = CliRunner().invoke(sharelite, ("cluster", "transfer", successor, "--url", cluster["c"].url))
     assert (result.exit_code, result.output) == (0, f"{successor} is now the leader.\n")

@@ -1,4 +1,4 @@
-"""A deletion that its leader could not complete is completed by the next one (SPEC L25)."""
+"""A deletion that its leader could not complete is completed by the next one (SPEC L11)."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.support.waiting import wait_for
 
 def test_the_next_leader_deletes_a_project_with_changes_that_it_has_not_applied(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:  # L25
+) -> None:  # L11
     with in_process_cluster(tmp_path) as cluster:
         project = cluster.project()
         write(cluster, "a", project, "one")

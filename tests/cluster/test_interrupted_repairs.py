@@ -1,4 +1,4 @@
-"""Replicas that are out of service when their node stops stay so until they agree with the others (SPEC K71, K72)."""
+"""Replicas that are out of service when their node stops stay so until they agree with the others (SPEC K13, K14)."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def followers(cluster: InProcessCluster) -> list[str]:
 @pytest.mark.parametrize("pages", (0, 1))
 def test_a_node_killed_during_a_repair_never_serves_a_partial_project(
     cluster: InProcessCluster, tmp_path: Path, pages: int
-) -> None:  # K71, K289
+) -> None:  # K13
     project = cluster.project()
     for counter, text in enumerate(("one", "x" * PAGE_BYTES, "y" * PAGE_BYTES), 1):
         write(cluster, "a", project, text, row=f"r{counter}", counter=counter)
@@ -85,7 +85,7 @@ def test_a_node_killed_during_a_repair_never_serves_a_partial_project(
     wait_until_repaired(cluster, node, project)
 
 
-def test_a_project_whose_files_are_missing_is_fetched_at_its_next_use(cluster: InProcessCluster) -> None:  # K289
+def test_a_project_whose_files_are_missing_is_fetched_at_its_next_use(cluster: InProcessCluster) -> None:  # K13
     project = cluster.project()
     write(cluster, "a", project, "kept")
     trim(cluster, *"abc")
@@ -98,7 +98,7 @@ def test_a_project_whose_files_are_missing_is_fetched_at_its_next_use(cluster: I
     assert texts(cluster, node, project) == ["kept"]
 
 
-def test_a_replica_with_a_damaged_marker_is_fetched_again(cluster: InProcessCluster) -> None:  # K71, K84
+def test_a_replica_with_a_damaged_marker_is_fetched_again(cluster: InProcessCluster) -> None:  # K13
     project = cluster.project()
     write(cluster, "a", project, "kept")
     node = followers(cluster)[0]
@@ -126,14 +126,14 @@ def without_majority(cluster: InProcessCluster) -> tuple[str, str]:
     return project, leader
 
 
-def test_a_deleted_project_is_no_longer_reported_as_out_of_service(cluster: InProcessCluster) -> None:  # K72
+def test_a_deleted_project_is_no_longer_reported_as_out_of_service(cluster: InProcessCluster) -> None:  # K14
     project, _ = without_majority(cluster)
     assert cluster["a"].http.delete(f"/v1/projects/{project}").status_code == 204
     for node in "abc":
         wait_for(lambda node=node: cluster[node].http.get("/readyz").status_code == 200)  # type: ignore[misc]
 
 
-def test_a_restart_does_not_serve_a_project_without_a_majority(cluster: InProcessCluster) -> None:  # K72
+def test_a_restart_does_not_serve_a_project_without_a_majority(cluster: InProcessCluster) -> None:  # K14
     project, _ = without_majority(cluster)
     trim(cluster, *"abc")
     for node in "abc":
@@ -144,7 +144,7 @@ def test_a_restart_does_not_serve_a_project_without_a_majority(cluster: InProces
             time.sleep(0.1)
 
 
-def test_a_project_without_a_majority_is_restored_as_its_error_says(tmp_path: Path) -> None:  # K72, A14
+def test_a_project_without_a_majority_is_restored_as_its_error_says(tmp_path: Path) -> None:  # K14, A6
     policy = BackupPolicy(quiet_seconds=0.05)
     with in_process_cluster(tmp_path, backup=str(tmp_path / "backup"), backup_policy=policy) as cluster:
         project, _ = without_majority(cluster)
@@ -164,7 +164,7 @@ def test_a_project_without_a_majority_is_restored_as_its_error_says(tmp_path: Pa
             wait_for(lambda name=name: cluster[name].http.get("/readyz").status_code == 200)  # type: ignore[misc]
 
 
-def test_the_rows_of_a_replica_without_a_majority_can_be_imported(cluster: InProcessCluster) -> None:  # K72
+def test_the_rows_of_a_replica_without_a_majority_can_be_imported(cluster: InProcessCluster) -> None:  # K14
     project, leader = without_majority(cluster)
     cluster[leader].stop()
     content = (cluster.folder / leader / "projects" / project / "data.db").read_bytes()

@@ -1,4 +1,4 @@
-"""A node of a cluster when it becomes the leader (SPEC K78), and when it lags behind its responses (SPEC K56)."""
+"""A node of a cluster when it becomes the leader, and when it lags behind its responses (SPEC K4)."""
 
 from __future__ import annotations
 
@@ -17,9 +17,7 @@ from tests.support.server_thread import NOTES
 from tests.support.waiting import wait_for
 
 
-def test_a_new_leader_is_ready_after_loading_its_contracts(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:  # K78
+def test_a_new_leader_is_ready_after_loading_its_contracts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "contracts").mkdir()
     (tmp_path / "contracts" / "notes.schema.json").write_text(json.dumps({"$id": "notes", **NOTES}))
     proceed = threading.Event()
@@ -40,7 +38,7 @@ def test_a_new_leader_is_ready_after_loading_its_contracts(
         assert created[leader].http.get("/v1/contracts/notes").status_code == 200
 
 
-def test_a_node_reads_its_own_writes_even_with_slow_threads(tmp_path: Path) -> None:  # K56
+def test_a_node_reads_its_own_writes_even_with_slow_threads(tmp_path: Path) -> None:  # K4
     with in_process_cluster(tmp_path) as created:
         project = created.project()
         first = leader(created)

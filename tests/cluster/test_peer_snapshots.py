@@ -1,4 +1,4 @@
-"""Snapshots that nodes of a cluster fetch from each other (SPEC K74)."""
+"""Snapshots that nodes of a cluster fetch from each other (SPEC K9)."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def publish_on_one_node(cluster: InProcessCluster, node: str) -> tuple[str, dict
     return project, snapshot, cluster[node].http.get(snapshot["url"]).content
 
 
-def test_a_snapshot_url_works_at_every_node(cluster: InProcessCluster) -> None:  # K74
+def test_a_snapshot_url_works_at_every_node(cluster: InProcessCluster) -> None:  # K9
     project, snapshot, content = publish_on_one_node(cluster, "c")
     for node in "ab":
         assert not (cluster.folder / node / "projects" / project / "snapshots").exists()
@@ -44,7 +44,7 @@ def test_a_snapshot_url_works_at_every_node(cluster: InProcessCluster) -> None: 
         assert cluster[node].http.head(snapshot["url"]).headers["content-length"] == str(snapshot["size"])
 
 
-def test_a_snapshot_that_no_node_serves_is_missing_or_unavailable(cluster: InProcessCluster) -> None:  # K74
+def test_a_snapshot_that_no_node_serves_is_missing_or_unavailable(cluster: InProcessCluster) -> None:  # K9
     project, snapshot, _ = publish_on_one_node(cluster, "c")
     other = snapshot["url"].partition("?")[0].replace(snapshot["hash"], hashlib.sha256(b"").hexdigest())
     assert cluster["a"].http.get(other).status_code in (404, 410)
@@ -59,7 +59,7 @@ def test_a_snapshot_that_no_node_serves_is_missing_or_unavailable(cluster: InPro
 def test_a_request_waits_briefly_for_the_only_node_with_a_snapshot(
     cluster: InProcessCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    # K74
+    # K9
     """Its URL was published, so a reader must not get a 404."""
     project, snapshot, content = publish_on_one_node(cluster, "c")
     wait_for(lambda: "c" in cluster.node("b").catalog.nodes)

@@ -36,7 +36,7 @@ def other(cluster: RealCluster, *taken: int) -> int:
     return next(place for place in cluster.members if place not in taken)
 
 
-def test_all_nodes_receive_the_same_records(cluster: RealCluster) -> None:  # K1; K2
+def test_all_nodes_receive_the_same_records(cluster: RealCluster) -> None:  # K1
     leader = cluster.leader()
     sent = [b"%d" % number for number in range(500)]
     done = [cluster.handles[leader].propose(payload) for payload in sent]
@@ -47,7 +47,7 @@ def test_all_nodes_receive_the_same_records(cluster: RealCluster) -> None:  # K1
     assert {tuple(owner.payloads) for owner in cluster.owners.values()} == {tuple(sent)}
 
 
-def test_a_new_leader_first_receives_all_earlier_records(cluster: RealCluster) -> None:  # K3
+def test_a_new_leader_first_receives_all_earlier_records(cluster: RealCluster) -> None:  # K1
     first = cluster.leader()
     for number in range(50):
         cluster.handles[first].propose(b"%d" % number)
@@ -59,7 +59,7 @@ def test_a_new_leader_first_receives_all_earlier_records(cluster: RealCluster) -
     cluster.write(b"goes on")
 
 
-def test_a_killed_node_receives_all_records_again(cluster: RealCluster) -> None:  # K4
+def test_a_killed_node_receives_all_records_again(cluster: RealCluster) -> None:  # K1
     cluster.write(b"a")
     victim = other(cluster, cluster.leader())
     cluster.kill(victim)
@@ -69,7 +69,7 @@ def test_a_killed_node_receives_all_records_again(cluster: RealCluster) -> None:
     assert again.payloads == [b"a", b"b"]
 
 
-def test_a_restarted_node_receives_the_trim_first(cluster: RealCluster) -> None:  # K4
+def test_a_restarted_node_receives_the_trim_first(cluster: RealCluster) -> None:  # K1
     leader = cluster.leader()
     for payload in (b"a", b"b", b"c"):
         cluster.write(payload)
@@ -82,7 +82,7 @@ def test_a_restarted_node_receives_the_trim_first(cluster: RealCluster) -> None:
     assert (again.manifests, again.payloads) == ([(upto, b"manifest of b")], [b"c"])
 
 
-def test_a_late_node_gets_the_manifest_and_later_records(cluster: RealCluster) -> None:  # K5; K17
+def test_a_late_node_gets_the_manifest_and_later_records(cluster: RealCluster) -> None:  # K10, K12
     leader = cluster.leader()
     for _ in range(7):  # Several segments, so that old ones are deleted.
         done = [cluster.handles[leader].propose(os.urandom(1000)) for _ in range(100)]
@@ -98,7 +98,7 @@ def test_a_late_node_gets_the_manifest_and_later_records(cluster: RealCluster) -
     assert cluster.owners[late].payloads == [b"after"]
 
 
-def test_members_are_changed_one_at_a_time(cluster: RealCluster) -> None:  # K17
+def test_members_are_changed_one_at_a_time(cluster: RealCluster) -> None:  # K12
     leader = cluster.leader()
     handle = cluster.handles[leader]
     out = other(cluster, leader)
@@ -114,7 +114,7 @@ def test_members_are_changed_one_at_a_time(cluster: RealCluster) -> None:  # K17
     cluster.write(b"with two")
 
 
-def test_a_wiped_raft_node_rejoins_as_a_new_member(cluster: RealCluster) -> None:  # K18
+def test_a_wiped_raft_node_rejoins_as_a_new_member(cluster: RealCluster) -> None:  # K10
     leader = cluster.leader()
     handle = cluster.handles[leader]
     wiped = other(cluster, leader)
@@ -130,7 +130,7 @@ def test_a_wiped_raft_node_rejoins_as_a_new_member(cluster: RealCluster) -> None
     assert cluster.owners[back].payloads == [b"before", b"after"]
 
 
-def test_a_node_with_rolled_back_files_does_not_participate(cluster: RealCluster) -> None:  # K23
+def test_a_node_with_rolled_back_files_does_not_participate(cluster: RealCluster) -> None:  # K17
     node = other(cluster, cluster.leader())
     failure = None
     for attempt in count():  # A new leader may not know what the node had acknowledged.
@@ -164,7 +164,7 @@ def start_from_old_files(cluster: RealCluster, node: int, attempt: bytes) -> tup
     return cluster.start(node), after
 
 
-def test_a_journal_of_a_former_incarnation_is_rejected(cluster: RealCluster) -> None:  # K10
+def test_a_journal_of_a_former_incarnation_is_rejected(cluster: RealCluster) -> None:  # K17
     cluster.write(b"x")
     victim = other(cluster, cluster.leader())
     cluster.handles.pop(victim).stop()
@@ -178,7 +178,7 @@ def test_a_journal_of_a_former_incarnation_is_rejected(cluster: RealCluster) -> 
     again.stop()
 
 
-def test_a_leadership_transfer_loses_no_write(cluster: RealCluster) -> None:  # K19
+def test_a_leadership_transfer_loses_no_write(cluster: RealCluster) -> None:  # K11
     leader = cluster.leader()
     successor = other(cluster, leader)
     cluster.write(b"before")
@@ -238,7 +238,7 @@ def test_a_leader_without_a_majority_answers_no_read_barrier(cluster: RealCluste
     assert not handle.role.leader
 
 
-def test_an_owner_that_raises_ends_its_port(tmp_path: Path) -> None:  # K7
+def test_an_owner_that_raises_ends_its_port(tmp_path: Path) -> None:
     class FailingOwner(RecordingOwner):
         def on_record(self, index: int, term: int, payload: bytes) -> None:
             raise ValueError("poison")
@@ -257,13 +257,13 @@ def test_an_owner_that_raises_ends_its_port(tmp_path: Path) -> None:  # K7
         handle.stop()
 
 
-def test_a_record_above_the_limit_is_rejected(tmp_path: Path) -> None:  # K7
+def test_a_record_above_the_limit_is_rejected(tmp_path: Path) -> None:
     with RealCluster(tmp_path, nodes=1) as cluster:
         with pytest.raises(TooLarge):
             cluster.handles[0].propose(bytes(RECORD_LIMIT + 1))
 
 
-def test_a_used_port_and_a_damaged_journal_are_reported(tmp_path: Path) -> None:  # K9; K11
+def test_a_used_port_and_a_damaged_journal_are_reported(tmp_path: Path) -> None:  # K17
     with RealCluster(tmp_path, nodes=1) as cluster:
         for _ in range(30):
             cluster.write(b"x" * 100)
@@ -283,7 +283,7 @@ def test_a_used_port_and_a_damaged_journal_are_reported(tmp_path: Path) -> None:
         assert damaged.failure is not None and "was synced and is damaged" in damaged.failure
 
 
-def test_the_raft_process_dies_with_its_parent(tmp_path: Path) -> None:  # K20
+def test_the_raft_process_dies_with_its_parent(tmp_path: Path) -> None:
     script = tmp_path / "serve.py"
     script.write_text(
         textwrap.dedent(
@@ -322,9 +322,7 @@ def test_the_raft_process_dies_with_its_parent(tmp_path: Path) -> None:  # K20
             raise AssertionError("the Raft process is still running")
 
 
-def test_a_raft_process_that_hangs_does_not_prevent_the_stop(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:  # K20
+def test_a_raft_process_that_hangs_does_not_prevent_the_stop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sharelite.cluster.raft.raft_client.STOP_SECONDS", 0.2)
     with RealCluster(tmp_path, nodes=1) as cluster:
         handle = cluster.handles[0]
@@ -336,7 +334,7 @@ def test_a_raft_process_that_hangs_does_not_prevent_the_stop(
             handle.status().result(TIMEOUT)
 
 
-def test_a_leader_with_a_paused_server_process_steps_down(tmp_path: Path) -> None:  # K22
+def test_a_leader_with_a_paused_server_process_steps_down(tmp_path: Path) -> None:  # K2
     with RealCluster(tmp_path) as cluster:
         first = cluster.leader()
         blocked = threading.Event()
@@ -354,7 +352,7 @@ def test_a_leader_with_a_paused_server_process_steps_down(tmp_path: Path) -> Non
         stuck.stop()
 
 
-def test_a_leader_with_a_full_disk_stops_and_the_others_continue(tmp_path: Path) -> None:  # K11
+def test_a_leader_with_a_full_disk_stops_and_the_others_continue(tmp_path: Path) -> None:  # K17
     with RealCluster(tmp_path) as cluster:
         cluster.write(b"before")
         first = cluster.leader()
@@ -452,14 +450,14 @@ def kill_rounds(cluster: RealCluster, rounds: int, rng: random.Random) -> None:
     assert sum(len(writer.acked) for writer in writers) > 0
 
 
-def test_killing_any_nodes_loses_no_record(tmp_path: Path) -> None:  # K12
+def test_killing_any_nodes_loses_no_record(tmp_path: Path) -> None:  # K1
     with RealCluster(tmp_path) as cluster:
         kill_rounds(cluster, 4, random.Random(4))
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(10))
-def test_killing_nodes_in_a_hundred_rounds_loses_no_record(tmp_path: Path, seed: int) -> None:  # K12
+def test_killing_nodes_in_a_hundred_rounds_loses_no_record(tmp_path: Path, seed: int) -> None:  # K1
     with RealCluster(tmp_path) as cluster:
         kill_rounds(cluster, 10, random.Random(seed))
 

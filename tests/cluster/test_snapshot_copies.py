@@ -1,4 +1,4 @@
-"""The leader of a cluster publishes snapshots, and the other nodes copy them (SPEC K76)."""
+"""The leader of a cluster publishes snapshots, and the other nodes copy them (SPEC K9)."""
 
 from __future__ import annotations
 
@@ -123,7 +123,7 @@ def assert_same_snapshot(cluster: InProcessCluster, project: str, text: str) -> 
 
 def test_a_published_snapshot_has_the_same_url_on_every_node(
     cluster: InProcessCluster,
-) -> None:  # K76, I2
+) -> None:  # K9
     project = long_row_project(cluster)
     for number, text in enumerate(("one", "two")):
         write(cluster, "b", project, text, row="n", counter=number + 2)
@@ -133,7 +133,7 @@ def test_a_published_snapshot_has_the_same_url_on_every_node(
         assert len(list((cluster.folder / node / "projects" / project / "snapshots").glob("*-*"))) == 2
 
 
-def test_a_snapshot_outlives_the_leader_that_published_it(cluster: InProcessCluster) -> None:  # K76
+def test_a_snapshot_outlives_the_leader_that_published_it(cluster: InProcessCluster) -> None:  # K9
     project = long_row_project(cluster)
     assert publish(cluster, project) == 200
     published = snapshot(cluster, leader(cluster), project)
@@ -144,7 +144,7 @@ def test_a_snapshot_outlives_the_leader_that_published_it(cluster: InProcessClus
     assert [cluster[node].http.get(published["url"]).content for node in others] == [content, content]
 
 
-def test_a_follower_with_other_bytes_serves_those_of_the_leader(cluster: InProcessCluster) -> None:  # K76, I6
+def test_a_follower_with_other_bytes_serves_those_of_the_leader(cluster: InProcessCluster) -> None:  # K9, I2
     project = long_row_project(cluster)
     flip(cluster, followers(cluster)[0], project)
     write(cluster, "a", project, "one", row="n", counter=2)
@@ -152,7 +152,7 @@ def test_a_follower_with_other_bytes_serves_those_of_the_leader(cluster: InProce
     assert_same_snapshot(cluster, project, "one")
 
 
-def test_a_follower_does_not_mix_its_pages_with_those_of_a_copy(cluster: InProcessCluster) -> None:  # K76
+def test_a_follower_does_not_mix_its_pages_with_those_of_a_copy(cluster: InProcessCluster) -> None:  # K9
     project = cluster.project()
     node = followers(cluster)[0]
     filler = "y" * 2 * CHUNK  # puts the long row into a chunk that later writes do not change
@@ -170,7 +170,7 @@ def test_a_follower_does_not_mix_its_pages_with_those_of_a_copy(cluster: InProce
     assert (own[place], copied[place], again[place]) == (1, 0, 1)
 
 
-def test_a_snapshot_reveals_a_damaged_page_of_a_follower(cluster: InProcessCluster) -> None:  # K84, L213
+def test_a_snapshot_reveals_a_damaged_page_of_a_follower(cluster: InProcessCluster) -> None:  # K13, L5
     project = long_row_project(cluster)
     node = followers(cluster)[0]
     flip(cluster, node, project)
@@ -188,7 +188,7 @@ def test_a_snapshot_reveals_a_damaged_page_of_a_follower(cluster: InProcessClust
 
 
 @pytest.mark.parametrize("is_missing", [False, True])
-def test_a_follower_fetches_a_damaged_chunk_again(cluster: InProcessCluster, is_missing: bool) -> None:  # I17, K76
+def test_a_follower_fetches_a_damaged_chunk_again(cluster: InProcessCluster, is_missing: bool) -> None:  # I2, K9
     project = long_row_project(cluster)
     assert publish(cluster, project) == 200
     wait_until_copied(cluster, project)
@@ -204,7 +204,7 @@ def test_a_follower_fetches_a_damaged_chunk_again(cluster: InProcessCluster, is_
     assert_same_snapshot(cluster, project, LONG)
 
 
-def test_followers_retain_as_many_snapshots_as_the_leader(cluster: InProcessCluster) -> None:  # I11, K76
+def test_followers_retain_as_many_snapshots_as_the_leader(cluster: InProcessCluster) -> None:  # I5, K9
     project = long_row_project(cluster)
     for number in range(3):
         write(cluster, "b", project, str(number), row="n", counter=number + 2)
@@ -219,7 +219,7 @@ def test_followers_retain_as_many_snapshots_as_the_leader(cluster: InProcessClus
     assert_same_snapshot(cluster, project, "2")
 
 
-def test_a_node_that_cannot_copy_a_snapshot_still_serves_its_url(cluster: InProcessCluster) -> None:  # K74, K76
+def test_a_node_that_cannot_copy_a_snapshot_still_serves_its_url(cluster: InProcessCluster) -> None:  # K9
     project = long_row_project(cluster)
     for node in followers(cluster):
         found = cluster.run(node, open_project(cluster, node, project))

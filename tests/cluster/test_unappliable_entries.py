@@ -1,4 +1,4 @@
-"""Entries that no node can apply (SPEC K87): every node quarantines the project, and nothing else."""
+"""Entries that no node can apply (SPEC K15): every node quarantines the project, and nothing else."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ def assert_quarantined(cluster: InProcessCluster, project: str) -> None:
 
 
 @pytest.mark.parametrize("what", POISON)
-def test_an_unappliable_entry_quarantines_only_its_project(cluster: InProcessCluster, what: str) -> None:  # K87
+def test_an_unappliable_entry_quarantines_only_its_project(cluster: InProcessCluster, what: str) -> None:  # K15
     project = cluster.project()
     other = cluster.project()
     ended = record_exits(cluster)
@@ -103,7 +103,7 @@ def test_an_unappliable_entry_quarantines_only_its_project(cluster: InProcessClu
 
 
 @pytest.mark.parametrize("body", [b"", b"\x93\x01", b"\x80\x04K\x01.", msgpack.packb([2, "commits", 3, 2, 1, [], []])])
-def test_an_unreadable_entry_quarantines_only_its_project(cluster: InProcessCluster, body: bytes) -> None:  # K87
+def test_an_unreadable_entry_quarantines_only_its_project(cluster: InProcessCluster, body: bytes) -> None:  # K15
     project = cluster.project()
     other = cluster.project()
     ended = record_exits(cluster)
@@ -114,7 +114,7 @@ def test_an_unreadable_entry_quarantines_only_its_project(cluster: InProcessClus
     assert ended == []
 
 
-def test_a_cluster_restarts_despite_an_unappliable_entry(cluster: InProcessCluster) -> None:  # K87
+def test_a_cluster_restarts_despite_an_unappliable_entry(cluster: InProcessCluster) -> None:  # K15
     project = cluster.project()
     other = cluster.project()
     write(cluster, "a", project, "one")
@@ -133,7 +133,7 @@ def test_a_cluster_restarts_despite_an_unappliable_entry(cluster: InProcessClust
     assert ended == []
 
 
-def test_a_node_keeps_running_if_a_fetched_project_cannot_be_opened(cluster: InProcessCluster) -> None:  # K87
+def test_a_node_keeps_running_if_a_fetched_project_cannot_be_opened(cluster: InProcessCluster) -> None:  # K15
     project = cluster.project()
     other = cluster.project()
     write(cluster, "a", project, "one")
@@ -148,7 +148,7 @@ def test_a_node_keeps_running_if_a_fetched_project_cannot_be_opened(cluster: InP
     assert_quarantined(cluster, project)
 
 
-def test_an_unappliable_catalog_entry_leaves_projects_available(cluster: InProcessCluster) -> None:  # K87
+def test_an_unappliable_catalog_entry_leaves_projects_available(cluster: InProcessCluster) -> None:  # K15
     project = cluster.project()
     ended = record_exits(cluster)
     poison(cluster, CATALOG_ID, entry(POISON["missing row"]))
@@ -161,7 +161,7 @@ def test_an_unappliable_catalog_entry_leaves_projects_available(cluster: InProce
 def test_a_mutation_that_crashes_its_dry_run_stops_no_node(
     cluster: InProcessCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    # K87
+    # K15
     run = DryRun.run
 
     def breaks(self: DryRun, mutations: Any, **how: Any) -> Any:

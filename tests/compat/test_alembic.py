@@ -123,7 +123,7 @@ def kinds(server: ServerThread, project: str) -> list[str]:
     return [commit["kind"] for commit in commits]
 
 
-def test_upgrade_and_downgrade_appear_in_the_feed(server: ServerThread, tmp_path: Path) -> None:  # D17
+def test_upgrade_and_downgrade_appear_in_the_feed(server: ServerThread, tmp_path: Path) -> None:  # D8
     project = create_project(server)
     config = environment(tmp_path, server, project)
     engine = create_engine(address(server, project))
@@ -142,7 +142,7 @@ def test_upgrade_and_downgrade_appear_in_the_feed(server: ServerThread, tmp_path
     engine.dispose()
 
 
-def test_batch_operations_rebuild_and_rename_tables(server: ServerThread, tmp_path: Path) -> None:  # D17
+def test_batch_operations_rebuild_and_rename_tables(server: ServerThread, tmp_path: Path) -> None:  # D8
     project = create_project(server)
     config = environment(tmp_path, server, project)
     engine = create_engine(address(server, project))
@@ -165,14 +165,14 @@ def test_batch_operations_rebuild_and_rename_tables(server: ServerThread, tmp_pa
 
 def test_migrating_an_explicit_contract_explains_the_required_change(
     server: ServerThread, tmp_path: Path
-) -> None:  # D17
+) -> None:  # D8
     project = create_project(server, contract=NOTES)
     with pytest.raises(exc.ProgrammingError, match="edit and push it: /properties/alembic_version"):
         command.upgrade(environment(tmp_path, server, project), "head")
     assert kinds(server, project) == ["schema"], "only the commit that created the project"
 
 
-def test_offline_migrations_print_sql(server: ServerThread, tmp_path: Path) -> None:  # D17
+def test_offline_migrations_print_sql(server: ServerThread, tmp_path: Path) -> None:  # D8
     written = io.StringIO()
     config = environment(tmp_path, server, "nowhere", written)
     command.upgrade(config, "r2", sql=True)
@@ -181,7 +181,7 @@ def test_offline_migrations_print_sql(server: ServerThread, tmp_path: Path) -> N
         command.upgrade(config, "r2:r3", sql=True)
 
 
-def test_a_model_that_was_migrated_has_nothing_left_to_migrate(server: ServerThread, tmp_path: Path) -> None:  # D17
+def test_a_model_that_was_migrated_has_nothing_left_to_migrate(server: ServerThread, tmp_path: Path) -> None:  # D8
     from tests.compat.test_sqlalchemy_dialect import Base
 
     engine = create_engine(address(server, create_project(server)))
@@ -230,7 +230,7 @@ def chats(connection: sa.Connection) -> Chats:
     return Chats(connection)
 
 
-def test_a_rebuilt_table_keeps_its_rows_indexes_triggers_and_references(chats: Chats) -> None:  # D700
+def test_a_rebuilt_table_keeps_its_rows_indexes_triggers_and_references(chats: Chats) -> None:  # Q14, D8
     chats.run("CREATE TRIGGER greet AFTER INSERT ON chat BEGIN INSERT INTO message(chat) VALUES (NEW.id); END")
     chats.run("INSERT INTO chat(mode) VALUES ('x')", "DELETE FROM chat WHERE id = 3")
     with chats.op.batch_alter_table("chat") as batch:
@@ -243,7 +243,7 @@ def test_a_rebuilt_table_keeps_its_rows_indexes_triggers_and_references(chats: C
         chats.run("INSERT INTO chat(mode) VALUES (NULL)")
 
 
-def test_references_follow_a_renamed_table_and_its_renamed_and_converted_key(chats: Chats) -> None:  # D700
+def test_references_follow_a_renamed_table_and_its_renamed_and_converted_key(chats: Chats) -> None:  # Q14, D8
     chats.op.rename_table("chat", "room")
     with chats.op.batch_alter_table("room", table_kwargs={"sqlite_autoincrement": False}) as batch:
         batch.alter_column("id", new_column_name="key", type_=sa.String(10))
@@ -258,7 +258,7 @@ def test_references_follow_a_renamed_table_and_its_renamed_and_converted_key(cha
 )
 def test_a_batch_that_rows_do_not_fit_changes_nothing(
     chats: Chats, column: str, change: dict[str, Any], reason: str
-) -> None:  # D700
+) -> None:  # Q14, D8
     before = chats.rows("SELECT sql FROM sqlite_schema"), chats.rows("SELECT * FROM chat")
     with pytest.raises(exc.DBAPIError, match=reason), chats.op.batch_alter_table("chat") as batch:
         batch.drop_column("extra")
@@ -267,7 +267,7 @@ def test_a_batch_that_rows_do_not_fit_changes_nothing(
     assert (chats.rows("SELECT sql FROM sqlite_schema"), chats.rows("SELECT * FROM chat")) == before
 
 
-def test_one_batch_swaps_replaces_drops_and_adds_columns(chats: Chats) -> None:  # D17
+def test_one_batch_swaps_replaces_drops_and_adds_columns(chats: Chats) -> None:  # D8
     with chats.op.batch_alter_table("chat") as batch:
         batch.drop_index("by_mode")
         batch.alter_column("mode", new_column_name="code")
@@ -285,7 +285,7 @@ def test_one_batch_swaps_replaces_drops_and_adds_columns(chats: Chats) -> None: 
     assert found.get_unique_constraints("chat") == [{"name": "one_code", "column_names": ["mode"]}]
 
 
-def test_constraints_are_added_and_dropped_by_name_also_outside_a_batch(chats: Chats) -> None:  # D701
+def test_constraints_are_added_and_dropped_by_name_also_outside_a_batch(chats: Chats) -> None:  # D8
     chats.op.drop_constraint("one_code", "chat")
     chats.op.drop_constraint("chat_parent", "chat")
     chats.run("UPDATE chat SET code = 'same', parent = 9")
@@ -298,7 +298,9 @@ def test_constraints_are_added_and_dropped_by_name_also_outside_a_batch(chats: C
     assert {each["name"] for each in found.get_foreign_keys("message")} == {None, "answer"}
 
 
-def test_a_rebuild_keeps_the_peculiarities_of_an_imported_table(server: ServerThread, tmp_path: Path) -> None:  # D700
+def test_a_rebuild_keeps_the_peculiarities_of_an_imported_table(
+    server: ServerThread, tmp_path: Path
+) -> None:  # Q14, D8
     table = "CREATE TABLE t(code TEXT PRIMARY KEY, size INTEGER, note TEXT DEFAULT '50% :a', free)"
     file = database_bytes(tmp_path / "t.db", f"{table}; INSERT INTO t VALUES (NULL, 'large', '', '007')")
     project = import_file(server.http, file, "peculiar")["project"]
@@ -310,7 +312,7 @@ def test_a_rebuild_keeps_the_peculiarities_of_an_imported_table(server: ServerTh
     assert server.http.get(f"/v1/projects/{project}/contract").json()["document"] == before
 
 
-def test_a_new_integer_key_numbers_the_rows(chats: Chats) -> None:  # C700
+def test_a_new_integer_key_numbers_the_rows(chats: Chats) -> None:  # C8
     chats.run("CREATE TABLE tag(name TEXT)", "INSERT INTO tag VALUES ('b'), ('a')")
     with chats.op.batch_alter_table("tag") as batch:
         batch.add_column(sa.Column("id", sa.Integer, nullable=False))
@@ -319,7 +321,7 @@ def test_a_new_integer_key_numbers_the_rows(chats: Chats) -> None:  # C700
 
 
 @pytest.mark.parametrize("convention", [None, {"uq": "uq_%(column_0_N_name)s", "fk": "fk_%(column_0_name)s"}])
-def test_autogenerate_finds_exactly_the_changed_constraints(connection: sa.Connection, convention: Any) -> None:  # D702
+def test_autogenerate_finds_exactly_the_changed_constraints(connection: sa.Connection, convention: Any) -> None:  # D8
     def models(is_unique: bool) -> sa.MetaData:
         described = sa.MetaData(naming_convention=convention and {**convention, "ix": "ix_%(column_0_label)s"})
         sa.Table(
@@ -341,7 +343,7 @@ def test_autogenerate_finds_exactly_the_changed_constraints(connection: sa.Conne
     assert compare_metadata(context, models(False)) == []
 
 
-def test_the_actions_of_an_added_reference_survive_the_next_rebuild(chats: Chats) -> None:  # D800
+def test_the_actions_of_an_added_reference_survive_the_next_rebuild(chats: Chats) -> None:  # D7
     with chats.op.batch_alter_table("message") as batch:
         batch.add_column(sa.Column("quotes", sa.Integer))
         batch.create_foreign_key("quoted", "chat", ["quotes"], ["id"], ondelete="SET NULL", onupdate="CASCADE")

@@ -10,5 +10,5 @@ from tests.compat.suite_runner import run_suite
 
 
 @pytest.mark.long
-def test_the_dialect_suite_of_alembic_passes(tmp_path: Path) -> None:  # D703
+def test_the_dialect_suite_of_alembic_passes(tmp_path: Path) -> None:  # D8
     assert run_suite("alembic_suite", tmp_path) > 55

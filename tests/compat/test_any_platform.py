@@ -138,7 +138,7 @@ def test_the_type_of_a_script_does_not_depend_on_the_system(tmp_path: Path, monk
             assert response.headers["content-type"] == "text/javascript; charset=utf-8"
 
 
-def test_connections_that_are_reset_at_once_do_not_stop_the_server(server: RunningServer) -> None:  # X3
+def test_connections_that_are_reset_at_once_do_not_stop_the_server(server: RunningServer) -> None:
     for _ in range(100):
         with socket.create_connection(("127.0.0.1", server.port)) as client:
             linger = struct.pack("HH" if sys.platform == "win32" else "ii", 1, 0)

@@ -44,7 +44,7 @@ def repeating(read: Callable[[], object]) -> Iterator[None]:
         reader.result()
 
 
-def test_a_backup_object_is_replaced_while_it_is_read(tmp_path: Path) -> None:  # X5
+def test_a_backup_object_is_replaced_while_it_is_read(tmp_path: Path) -> None:
     backup = FolderStore(tmp_path)
     backup.put("a/index", b"first")
     with repeating(lambda: backup.get("a/index")), repeating(lambda: backup.stat("a/index")):
@@ -53,7 +53,7 @@ def test_a_backup_object_is_replaced_while_it_is_read(tmp_path: Path) -> None:  
     assert [(each.name, backup.get(each.name)) for each in backup.names("")] == [("a/index", bytes([29]))]
 
 
-def test_a_chunk_is_written_by_several_batches_while_it_is_read(tmp_path: Path) -> None:  # X5
+def test_a_chunk_is_written_by_several_batches_while_it_is_read(tmp_path: Path) -> None:
     chunks = ChunkStore(Files(), tmp_path)
     first, *others = batches = [chunks.batch() for _ in range(30)]
     (digest,) = {batch.put(b"chunk") for batch in batches}
@@ -64,7 +64,7 @@ def test_a_chunk_is_written_by_several_batches_while_it_is_read(tmp_path: Path) 
     assert list(chunks.names()) == [digest]
 
 
-def test_a_folder_is_deleted_while_a_database_in_it_is_open(tmp_path: Path) -> None:  # X5
+def test_a_folder_is_deleted_while_a_database_in_it_is_open(tmp_path: Path) -> None:
     (folder := tmp_path / "export").mkdir()
     with ThreadPoolExecutor() as pool:
         with system.using(folder), closing(apsw.Connection(str(folder / "copy.db"))):
@@ -74,7 +74,7 @@ def test_a_folder_is_deleted_while_a_database_in_it_is_open(tmp_path: Path) -> N
     assert not folder.exists()
 
 
-def test_a_project_is_deleted_while_it_is_uploaded(tmp_path: Path) -> None:  # X5
+def test_a_project_is_deleted_while_it_is_uploaded(tmp_path: Path) -> None:
     uploading = Event()
     deleted: Future[None] = Future()
 

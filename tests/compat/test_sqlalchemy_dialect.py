@@ -80,7 +80,7 @@ class Author(Base):
     name: Mapped[str] = mapped_column(String(40), unique=True)
 
 
-def test_objects_are_stored_and_found(empty: Engine) -> None:  # D12
+def test_objects_are_stored_and_found(empty: Engine) -> None:  # D7
     Base.metadata.create_all(empty)
     with Session(empty) as session:
         ann = Author(name="Ann")
@@ -93,7 +93,7 @@ def test_objects_are_stored_and_found(empty: Engine) -> None:  # D12
             session.commit()
 
 
-def test_reflection_returns_the_declared_tables(empty: Engine) -> None:  # D13
+def test_reflection_returns_the_declared_tables(empty: Engine) -> None:  # D7
     described = MetaData()
     Table("house", described, Column("id", Integer, primary_key=True))
     room = Table(
@@ -113,14 +113,14 @@ def test_reflection_returns_the_declared_tables(empty: Engine) -> None:  # D13
     assert found.get_foreign_keys("room")[0]["options"] == {"ondelete": "CASCADE"}
 
 
-def test_a_table_without_a_key_has_none(empty: Engine) -> None:  # D13
+def test_a_table_without_a_key_has_none(empty: Engine) -> None:  # D7
     bare = Table("bare", MetaData(), Column("a", Integer))
     bare.create(empty)
     assert [each["name"] for each in inspect(empty).get_columns("bare")] == ["a"]
     assert inspect(empty).get_pk_constraint("bare")["constrained_columns"] == []
 
 
-def test_a_transaction_is_one_commit_and_savepoints_roll_back(notes: Engine) -> None:  # D14
+def test_a_transaction_is_one_commit_and_savepoints_roll_back(notes: Engine) -> None:  # D7
     with notes.begin() as connection:
         connection.execute(insert(NOTE), [{"id": f"n{number}", "text": "x"} for number in range(2500)])
         inner = connection.begin_nested()
@@ -131,7 +131,7 @@ def test_a_transaction_is_one_commit_and_savepoints_roll_back(notes: Engine) -> 
         assert connection.scalar(count) == 2500
 
 
-def test_immediate_transactions_avoid_write_conflicts(notes: Engine) -> None:  # D14
+def test_immediate_transactions_avoid_write_conflicts(notes: Engine) -> None:  # D7
     other = notes.execution_options(isolation_level="AUTOCOMMIT")
 
     def scenario(engine: Engine) -> None:
@@ -151,14 +151,14 @@ def test_immediate_transactions_avoid_write_conflicts(notes: Engine) -> None:  #
         scenario(notes.execution_options(sharelite_begin="soon"))
 
 
-def test_pooled_connections_reset_their_options(notes: Engine) -> None:  # D14
+def test_pooled_connections_reset_their_options(notes: Engine) -> None:  # D7
     with notes.connect().execution_options(sharelite_begin="immediate") as connection:
         assert connection.connection.dbapi_connection.mode == "immediate"  # type: ignore[union-attr]
     with notes.connect() as connection:
         assert connection.connection.dbapi_connection.mode == "deferred"  # type: ignore[union-attr]
 
 
-def test_autocommit_commits_each_statement(notes: Engine) -> None:  # D14
+def test_autocommit_commits_each_statement(notes: Engine) -> None:  # D7
     with notes.connect().execution_options(isolation_level="AUTOCOMMIT") as connection:
         connection.execute(insert(NOTE).values(id="a"))
         connection.rollback()
@@ -168,7 +168,7 @@ def test_autocommit_commits_each_statement(notes: Engine) -> None:  # D14
         assert connection.get_isolation_level() == connection.default_isolation_level == "SERIALIZABLE"
 
 
-def test_create_table_commits_the_open_transaction(empty: Engine) -> None:  # D15
+def test_create_table_commits_the_open_transaction(empty: Engine) -> None:  # Q13
     with empty.connect() as connection:
         connection.execute(text("CREATE TABLE a(id INTEGER PRIMARY KEY)"))
         connection.execute(text("INSERT INTO a VALUES (1)"))
@@ -177,12 +177,12 @@ def test_create_table_commits_the_open_transaction(empty: Engine) -> None:  # D1
         assert connection.scalar(text("SELECT count(*) FROM a")) == 1
 
 
-def test_an_explicit_contract_is_not_changed(notes: Engine) -> None:  # D15
+def test_an_explicit_contract_is_not_changed(notes: Engine) -> None:  # Q13
     with pytest.raises(exc.ProgrammingError, match="/properties/author"):
         Base.metadata.create_all(notes)
 
 
-def test_returning_and_on_conflict_work(notes: Engine) -> None:  # D12
+def test_returning_and_on_conflict_work(notes: Engine) -> None:  # D7
     with notes.begin() as connection:
         rows = connection.execute(insert(NOTE).returning(NOTE.c.id), [{"id": "a"}, {"id": "b"}]).scalars().all()
         assert sorted(rows) == ["a", "b"]
@@ -191,7 +191,7 @@ def test_returning_and_on_conflict_work(notes: Engine) -> None:  # D12
         assert connection.scalar(select(NOTE.c.text).where(NOTE.c.id == "a")) == "new"
 
 
-def test_the_pool_reconnects(tmp_path: Path) -> None:  # D16
+def test_the_pool_reconnects(tmp_path: Path) -> None:  # D2
     with RunningServer(tmp_path / "data") as server:
         url = f"sharelite://127.0.0.1:{server.port}/{server.create('pool', NOTES)}?timeout={TIMEOUT}"
         engine = create_engine(url, pool_pre_ping=True)
@@ -220,17 +220,17 @@ def test_the_pool_reconnects(tmp_path: Path) -> None:  # D16
         ("sharelite://[::1]:80/p", "sharelite://[::1]:80/p"),
     ],
 )  # fmt: skip
-def test_an_address_names_hosts_token_and_project(url: str, wanted: str) -> None:  # D16
+def test_an_address_names_hosts_token_and_project(url: str, wanted: str) -> None:
     assert address(make_url(url)) == wanted
 
 
 @pytest.mark.parametrize(("url", "said"), [("sharelite:///p", "no host"), ("sharelite://h/p?color=red", "'color'")])
-def test_an_invalid_url_is_reported(url: str, said: str) -> None:  # D16
+def test_an_invalid_url_is_reported(url: str, said: str) -> None:
     with pytest.raises(exc.ArgumentError, match=said):
         create_engine(url).connect()
 
 
-def test_the_token_is_hidden_in_urls() -> None:  # D16
+def test_the_token_is_hidden_in_urls() -> None:
     assert "secret" not in repr(create_engine("sharelite://:secret@h/p"))
 
 

@@ -10,5 +10,5 @@ from tests.compat.suite_runner import run_suite
 
 
 @pytest.mark.long
-def test_the_dialect_suite_of_sqlalchemy_passes(tmp_path: Path) -> None:  # D12
+def test_the_dialect_suite_of_sqlalchemy_passes(tmp_path: Path) -> None:  # D7
     assert run_suite("sqlalchemy_suite", tmp_path) > 1000

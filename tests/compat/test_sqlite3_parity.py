@@ -1,4 +1,4 @@
-"""The driver compared to the standard library's `sqlite3`: names and behaviour (SPEC D9)."""
+"""The driver compared to the standard library's `sqlite3`: names and behaviour (SPEC D1)."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def public_names(place: str, connection: Connection) -> set[str]:
 
 
 @pytest.mark.parametrize("place", NEWEST)
-def test_every_name_of_sqlite3_exists_or_is_listed_as_missing(url: str, place: str) -> None:  # D9
+def test_every_name_of_sqlite3_exists_or_is_listed_as_missing(url: str, place: str) -> None:  # D1
     connection = connect(url, timeout=TIMEOUT)
     said = {name.removeprefix(f"{place}.") for name in left_out() if (f"{place}." in name) == bool(place)}
     ours = public_names(place, connection)
@@ -84,7 +84,7 @@ def test_every_name_of_sqlite3_exists_or_is_listed_as_missing(url: str, place: s
     connection.close()
 
 
-def test_the_installed_sqlite3_has_no_unlisted_name() -> None:  # D9
+def test_the_installed_sqlite3_has_no_unlisted_name() -> None:  # D1
     for place, theirs in {
         "": sqlite3, "Connection": sqlite3.Connection, "Cursor": sqlite3.Cursor, "Row": sqlite3.Row,
     }.items():  # fmt: skip
@@ -229,7 +229,7 @@ DIFFERENT_ERRORS = {("OperationalError", "ProgrammingError"), ("InterfaceError",
 
 
 @pytest.mark.parametrize("play", PLAYS)
-def test_the_driver_behaves_like_sqlite3(url: str, play: str) -> None:  # D9
+def test_the_driver_behaves_like_sqlite3(url: str, play: str) -> None:  # D1
     theirs = sqlite3.connect(":memory:")
     ours = connect(url, timeout=TIMEOUT)
     theirs.execute("CREATE TABLE note(id TEXT PRIMARY KEY, text TEXT)")
@@ -246,7 +246,7 @@ def test_the_driver_behaves_like_sqlite3(url: str, play: str) -> None:  # D9
     ours.close()
 
 
-def test_sqlite3_can_read_a_dump(url: str) -> None:  # D9
+def test_sqlite3_can_read_a_dump(url: str) -> None:  # D1
     ours = connect(url, timeout=TIMEOUT, autocommit=True)
     ours.row_factory = sharelite.Row
     note(ours).execute("UPDATE note SET text = ? WHERE id = 'a'", ('it\'s; \n"x"',))

@@ -1,4 +1,4 @@
-"""Random programs give the same rows, counts and errors with `sqlite3` and with the driver (SPEC D9)."""
+"""Random programs give the same rows, counts and errors with `sqlite3` and with the driver (SPEC D1)."""
 
 from __future__ import annotations
 
@@ -244,11 +244,11 @@ def run_program(server: ServerThread, seed: int, steps: int = STEPS) -> None:
 
 
 @pytest.mark.parametrize("seed", range(12))
-def test_a_random_program_behaves_as_with_sqlite3(server: ServerThread, seed: int) -> None:  # D9
+def test_a_random_program_behaves_as_with_sqlite3(server: ServerThread, seed: int) -> None:  # D1
     run_program(server, seed)
 
 
 @pytest.mark.long
-def test_many_random_programs_behave_as_with_sqlite3(server: ServerThread) -> None:  # D9
+def test_many_random_programs_behave_as_with_sqlite3(server: ServerThread) -> None:  # D1
     for seed in range(1_000, 1_400):
         run_program(server, seed)

@@ -20,7 +20,7 @@ INSTALLED = find_spec("test") is not None and find_spec("test.test_sqlite3") is 
 if INSTALLED:
 
     @pytest.mark.long
-    def test_the_test_suite_of_sqlite3_passes(tmp_path: Path) -> None:  # D260
+    def test_the_test_suite_of_sqlite3_passes(tmp_path: Path) -> None:  # D1
         with ServerThread(tmp_path / "data") as server:
             command = [sys.executable, "-m", "tests.compat.sqlite3_suite.suite", server.url]
             done = subprocess.run(command, capture_output=True, text=True, timeout=SECONDS)

@@ -46,7 +46,7 @@ def python_for_windows() -> None:
     windows.main()
 
 
-def test_the_portable_tests_pass(tmp_path: Path) -> None:  # X1, X2, X3, X5
+def test_the_portable_tests_pass(tmp_path: Path) -> None:  # X1, X2
     # With its default folder, pytest would rely on symbolic links, which Wine 8 only pretends to create.
     folder = f"--basetemp={windows_path(tmp_path / 'tests')}"
     # This test expects a stack overflow to end the process. Wine ends only the thread.
@@ -83,7 +83,7 @@ def test_two_browsers_continue_after_the_server_was_killed(tmp_path: Path) -> No
         expect(bob.get_by_label("Bread")).to_be_visible()
 
 
-def test_the_demo_starts_and_ctrl_c_stops_it(tmp_path: Path) -> None:  # X4
+def test_the_demo_starts_and_ctrl_c_stops_it(tmp_path: Path) -> None:  # X3
     with WindowsServer(tmp_path / "data", command="demo") as server:
         assert [server.request("GET", page)[0] for page in ("/", "/demo/")] == [200, 200]
         assert server.process
@@ -102,7 +102,7 @@ def power_off() -> None:
         subprocess.run([*windows.ENVIRONMENT, "wineserver", option], timeout=TIMEOUT)
 
 
-def test_a_service_starts_at_boot_and_stops_on_request(tmp_path: Path) -> None:  # X4
+def test_a_service_starts_at_boot_and_stops_on_request(tmp_path: Path) -> None:  # X3
     port = free_port()
     log = tmp_path / "日志.log"
     serve = [windows_path(windows.SHARELITE), "serve", windows_path(tmp_path / "data"), "--port", str(port)]

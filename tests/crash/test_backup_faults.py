@@ -1,4 +1,4 @@
-"""Faults while writing, storing and reading a backup (SPEC A15)."""
+"""Faults while writing, storing and reading a backup (SPEC A7)."""
 
 from __future__ import annotations
 
@@ -109,7 +109,7 @@ def check_backup(backup: ObjectStore, project: str, folder: Path) -> int:
 
 def test_an_upload_killed_at_any_step_keeps_the_old_backup_and_resumes(
     two_versions: TwoVersions, tmp_path: Path
-) -> None:  # A15
+) -> None:  # A7
     found = set()
     for number in range(1, 100):
         backup = open_backup(str(tmp_path / f"kept{number}"))
@@ -128,7 +128,7 @@ def test_an_upload_killed_at_any_step_keeps_the_old_backup_and_resumes(
 
 def test_a_garbage_collection_killed_at_any_step_removes_nothing_in_use(
     two_versions: TwoVersions, tmp_path: Path
-) -> None:  # A15
+) -> None:  # A7
     backup = open_backup(str(tmp_path / "kept"))
     two_versions.upload(backup, 2)
     two_versions.upload(backup, 3)
@@ -159,7 +159,7 @@ class InterleavingStore(FolderStore):
             self._other()
 
 
-def test_a_former_leader_does_not_overwrite_a_newer_backup(two_versions: TwoVersions, tmp_path: Path) -> None:  # A14
+def test_a_former_leader_does_not_overwrite_a_newer_backup(two_versions: TwoVersions, tmp_path: Path) -> None:  # A6
     backup = open_backup(str(tmp_path / "kept"))
     slow = InterleavingStore(tmp_path / "kept", lambda: two_versions.upload(backup, 3))
     with pytest.raises(BackupIndexChanged, match="another server has backed up"):
@@ -169,7 +169,7 @@ def test_a_former_leader_does_not_overwrite_a_newer_backup(two_versions: TwoVers
 
 def test_an_upload_keeps_the_mark_of_a_project_that_was_deleted_meanwhile(
     two_versions: TwoVersions, tmp_path: Path
-) -> None:  # A14
+) -> None:  # A6
     backup = open_backup(str(tmp_path / "kept"))
     two_versions.upload(backup, 2)
     slow = InterleavingStore(tmp_path / "kept", lambda: two_versions.uploader(backup, 3).delete(two_versions.project))
@@ -178,7 +178,7 @@ def test_an_upload_keeps_the_mark_of_a_project_that_was_deleted_meanwhile(
     assert find_project(backup, two_versions.project).deleted is not None
 
 
-def test_a_replaced_log_stays_in_the_backup_until_it_is_old(two_versions: TwoVersions, tmp_path: Path) -> None:  # A10
+def test_a_replaced_log_stays_in_the_backup_until_it_is_old(two_versions: TwoVersions, tmp_path: Path) -> None:  # A8
     backup = open_backup(str(tmp_path / "kept"))
     two_versions.upload(backup, 2)
     there = find_project(backup, two_versions.project)
@@ -192,7 +192,7 @@ def test_a_replaced_log_stays_in_the_backup_until_it_is_old(two_versions: TwoVer
 
 
 @pytest.mark.long
-def test_a_restore_in_place_killed_at_any_step_is_atomic(two_versions: TwoVersions, tmp_path: Path) -> None:  # A15
+def test_a_restore_in_place_killed_at_any_step_is_atomic(two_versions: TwoVersions, tmp_path: Path) -> None:  # A7
     two_versions.upload(open_backup(str(tmp_path / "kept")), 3)
     run = [sys.executable, "-m", "tests.support.restore_crashes", str(tmp_path), str(two_versions.folder / "at2")]
     run += [str(tmp_path / "kept"), two_versions.project]
@@ -206,7 +206,7 @@ def test_a_restore_in_place_killed_at_any_step_is_atomic(two_versions: TwoVersio
     )
 
 
-def test_stale_reads_of_the_backup_store_lose_no_data(two_versions: TwoVersions, tmp_path: Path) -> None:  # A15
+def test_stale_reads_of_the_backup_store_lose_no_data(two_versions: TwoVersions, tmp_path: Path) -> None:  # A7
     backup = open_backup(str(tmp_path / "kept"))
     two_versions.upload(backup, 2)
     old = backup.get(index_key(two_versions.project))
@@ -217,7 +217,7 @@ def test_stale_reads_of_the_backup_store_lose_no_data(two_versions: TwoVersions,
     assert check_backup(backup, two_versions.project, tmp_path) == 3
 
 
-def test_a_different_log_does_not_overwrite_the_backup(two_versions: TwoVersions, tmp_path: Path) -> None:  # A5
+def test_a_different_log_does_not_overwrite_the_backup(two_versions: TwoVersions, tmp_path: Path) -> None:  # A6
     """For example from an older copy of a data directory, or from a server that started with an empty disk."""
     backup = open_backup(str(tmp_path / "kept"))
     two_versions.upload(backup, 3)
@@ -234,7 +234,7 @@ def test_a_different_log_does_not_overwrite_the_backup(two_versions: TwoVersions
 
 def test_a_restore_uses_an_older_snapshot_if_the_newest_is_damaged(
     two_versions: TwoVersions, tmp_path: Path
-) -> None:  # A6
+) -> None:  # A3
     backup = open_backup(str(tmp_path / "kept"))
     two_versions.upload(backup, 2)
     two_versions.upload(backup, 3)
@@ -248,7 +248,7 @@ def test_a_restore_uses_an_older_snapshot_if_the_newest_is_damaged(
     assert (done.version, done.snapshot, done.unreadable) == (3, 0, (3, 2))
 
 
-def test_a_restore_on_a_full_disk_fails_and_leaves_no_files(two_versions: TwoVersions, tmp_path: Path) -> None:  # A15
+def test_a_restore_on_a_full_disk_fails_and_leaves_no_files(two_versions: TwoVersions, tmp_path: Path) -> None:  # A7
     backup = open_backup(str(tmp_path / "kept"))
     two_versions.upload(backup, 3)
     files = Files()
@@ -272,7 +272,7 @@ def test_a_restore_on_a_full_disk_fails_and_leaves_no_files(two_versions: TwoVer
         (403, "InvalidAccessKeyId", "AWS_ACCESS_KEY_ID is unknown", 1),
     ],
 )
-def test_backup_store_errors_have_a_next_step(status: int, code: str, advice: str, times: int) -> None:  # A15
+def test_backup_store_errors_have_a_next_step(status: int, code: str, advice: str, times: int) -> None:  # A7
     requests = []
 
     class RejectingStore(BaseHTTPRequestHandler):

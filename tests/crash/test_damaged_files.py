@@ -1,4 +1,4 @@
-"""Damaged files on a single server (SPEC L210 to L213): it never returns a wrong value, and repairs itself.
+"""Damaged files on a single server (SPEC L5, L6, L7): it never returns a wrong value, and repairs itself.
 `test_damaged_log.py` has the tests for log.db, `cluster/test_cluster_disks.py` those for clusters."""
 
 from __future__ import annotations
@@ -85,14 +85,14 @@ def rows_when_available(sql: Sql, *statements: str) -> list[list[object]]:
 @pytest.mark.parametrize("how", [flip_bit, zero_page, truncate])
 def test_a_damaged_page_is_never_read_as_a_value_and_is_rebuilt(
     tmp_path: Path, how: Callable[[bytearray], None]
-) -> None:  # L210, L211
+) -> None:  # L5, L6
     id, folder = project(tmp_path / "data")
     damage(folder / "data.db", how)
     with ServerThread(tmp_path / "data") as server:
         assert rows_when_available(sql_for(server, id), "SELECT id, text FROM note ORDER BY id") == ALL
 
 
-def test_a_write_that_reads_a_damaged_page_triggers_a_rebuild(tmp_path: Path) -> None:  # L211
+def test_a_write_that_reads_a_damaged_page_triggers_a_rebuild(tmp_path: Path) -> None:  # L5
     id, folder = project(tmp_path / "data")
     damage(folder / "data.db", flip_bit)
     with ServerThread(tmp_path / "data") as server:
@@ -101,7 +101,7 @@ def test_a_write_that_reads_a_damaged_page_triggers_a_rebuild(tmp_path: Path) ->
         assert rows_when_available(sql, "SELECT text, count(*) FROM note GROUP BY text") == [[TEXT, 2 * ROWS]]
 
 
-def test_a_damaged_page_is_not_copied_into_a_snapshot(tmp_path: Path) -> None:  # L211
+def test_a_damaged_page_is_not_copied_into_a_snapshot(tmp_path: Path) -> None:  # L5
     id, folder = project(tmp_path / "data")
     damage(folder / "data.db", flip_bit)
     with ServerThread(tmp_path / "data") as server:
@@ -112,7 +112,7 @@ def test_a_damaged_page_is_not_copied_into_a_snapshot(tmp_path: Path) -> None:  
         assert answer.content.count(TEXT.encode()) == ROWS
 
 
-def test_a_page_damaged_while_the_server_runs_is_detected(tmp_path: Path) -> None:  # L210, L211
+def test_a_page_damaged_while_the_server_runs_is_detected(tmp_path: Path) -> None:  # L5, L6
     id, folder = project(tmp_path / "data")
     with ServerThread(tmp_path / "data") as server:
         sql = sql_for(server, id)
@@ -123,7 +123,7 @@ def test_a_page_damaged_while_the_server_runs_is_detected(tmp_path: Path) -> Non
         assert rows_when_available(sql, "SELECT text, count(*) FROM note GROUP BY text") == [[TEXT, ROWS]]
 
 
-def test_a_damaged_search_index_is_rebuilt(tmp_path: Path) -> None:  # L210, T1
+def test_a_damaged_search_index_is_rebuilt(tmp_path: Path) -> None:  # L6, T1
     words = [[f"{n:04}", f"oak number {n}"] for n in range(1000)]
     find = "SELECT count(*) FROM tree_fulltext WHERE tree_fulltext MATCH 'oak'"
     with ServerThread(tmp_path / "data") as server:
@@ -136,7 +136,7 @@ def test_a_damaged_search_index_is_rebuilt(tmp_path: Path) -> None:  # L210, T1
         assert rows_when_available(sql_for(server, sql.project), find) == [[len(words)]]
 
 
-def test_a_damaged_catalog_is_rebuilt_at_the_start(tmp_path: Path) -> None:  # L211
+def test_a_damaged_catalog_is_rebuilt_at_the_start(tmp_path: Path) -> None:  # L5
     id, _ = project(tmp_path / "data")
     damage(
         tmp_path / "data" / "catalog" / "data.db", lambda content: content.__setitem__(content.index(id.encode()), 64)
@@ -154,7 +154,7 @@ def damage_wal(folder: Path) -> None:
         file.write(b"@")
 
 
-def test_a_damaged_write_ahead_log_is_not_moved_into_the_database(tmp_path: Path) -> None:  # L213
+def test_a_damaged_write_ahead_log_is_not_moved_into_the_database(tmp_path: Path) -> None:  # L5
     pipeline = new_pipeline(tmp_path)
     Client(pipeline).do(insert("note", "a", any=TEXT))
     damage_wal(tmp_path)
@@ -166,7 +166,7 @@ def test_a_damaged_write_ahead_log_is_not_moved_into_the_database(tmp_path: Path
     pipeline.close()
 
 
-def test_rows_lost_in_a_damaged_write_ahead_log_are_replayed_from_the_log(tmp_path: Path) -> None:  # L213
+def test_rows_lost_in_a_damaged_write_ahead_log_are_replayed_from_the_log(tmp_path: Path) -> None:  # L5
     (tmp_path / "killed").mkdir()
     pipeline = new_pipeline(tmp_path / "killed")
     Client(pipeline).do(insert("note", "a", any=TEXT))

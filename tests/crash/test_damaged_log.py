@@ -1,4 +1,4 @@
-"""A damaged log.db on a single server never makes sound rows unreadable (SPEC L212 to L215, L660, L661)."""
+"""A damaged log.db on a single server never makes sound rows unreadable (SPEC L5, L7, L8, L9)."""
 
 from __future__ import annotations
 
@@ -91,7 +91,7 @@ def assert_continues(folder: Path, count: int) -> None:
 
 @pytest.mark.parametrize("number", [0, 11, 19])
 @pytest.mark.parametrize("large", [-1, 11])
-def test_only_the_damaged_entry_is_lost(tmp_path: Path, number: int, large: int) -> None:  # L212, L215
+def test_only_the_damaged_entry_is_lost(tmp_path: Path, number: int, large: int) -> None:  # L7
     folder = tmp_path / "project"
     mutations = write_notes(folder, 20, large=large)
     damage_text(folder / "log.db", f"text {number:03}")
@@ -103,7 +103,7 @@ def test_only_the_damaged_entry_is_lost(tmp_path: Path, number: int, large: int)
 
 
 @pytest.mark.parametrize("name", ["entries", "outcomes", "clients", "identity", "entries_version"])
-def test_a_damaged_log_with_intact_entries_loses_nothing(tmp_path: Path, name: str) -> None:  # L215
+def test_a_damaged_log_with_intact_entries_loses_nothing(tmp_path: Path, name: str) -> None:  # L7
     folder = tmp_path / "project"
     mutations = write_notes(folder, 20)
     damage_root(folder, name)
@@ -113,7 +113,7 @@ def test_a_damaged_log_with_intact_entries_loses_nothing(tmp_path: Path, name: s
         assert run_batch(pipeline, mutations[:1]).answers == (Outcome("committed", 2),)
 
 
-def test_an_entry_that_is_wrong_in_a_sound_page_is_lost(tmp_path: Path) -> None:  # L212
+def test_an_entry_that_is_wrong_in_a_sound_page_is_lost(tmp_path: Path) -> None:  # L7
     folder = tmp_path / "project"
     write_notes(folder, 3)
     with closing(Files().log(folder / "log.db")) as log:
@@ -144,7 +144,7 @@ def truncate(path: Path, page: int, rng: random.Random) -> None:
 @pytest.mark.parametrize("how", [flip_bit, zero_page, scramble_page, truncate])
 def test_the_rows_survive_damage_in_any_page(
     tmp_path: Path, how: Callable[[Path, int, random.Random], None], rounds: int
-) -> None:  # L212
+) -> None:  # L7
     write_notes(tmp_path / "sound", 25)
     rng = random.Random(rounds)
     for page in [*range((tmp_path / "sound" / "log.db").stat().st_size // PAGE_SIZE)] * rounds:
@@ -157,7 +157,7 @@ def test_the_rows_survive_damage_in_any_page(
 
 
 @pytest.mark.parametrize("number", [2, 4])
-def test_commits_behind_a_damaged_frame_keep_their_rows(tmp_path: Path, number: int) -> None:  # L214
+def test_commits_behind_a_damaged_frame_keep_their_rows(tmp_path: Path, number: int) -> None:  # L7
     folder = tmp_path / "killed"
     write_notes(tmp_path / "project", 5, killed=folder)
     damage_text(folder / "log.db-wal", f"text {number:03}")
@@ -167,7 +167,7 @@ def test_commits_behind_a_damaged_frame_keep_their_rows(tmp_path: Path, number: 
 
 
 @pytest.mark.parametrize("file", ["log.db", "log.db-wal"])
-def test_a_log_is_not_rebuilt_without_commits_that_data_db_lacks(tmp_path: Path, file: str) -> None:  # L214, L661
+def test_a_log_is_not_rebuilt_without_commits_that_data_db_lacks(tmp_path: Path, file: str) -> None:  # L7, L8
     write_notes(tmp_path / "project", 3)
     older_rows = (tmp_path / "project" / "data.db").read_bytes()
     with closing(reopen_pipeline(tmp_path / "project")) as pipeline:
@@ -184,7 +184,7 @@ def test_a_log_is_not_rebuilt_without_commits_that_data_db_lacks(tmp_path: Path,
     assert (folder / file).read_bytes() == before
 
 
-def test_an_interrupted_rebuild_is_completed(tmp_path: Path) -> None:  # L215
+def test_an_interrupted_rebuild_is_completed(tmp_path: Path) -> None:  # L7
     write_notes(tmp_path / "project", 3, killed=tmp_path / "killed")
     damage_text(tmp_path / "killed" / "log.db-wal", "text 001")
     counted = Steps()
@@ -199,7 +199,7 @@ def test_an_interrupted_rebuild_is_completed(tmp_path: Path) -> None:  # L215
         assert_continues(folder, 3)
 
 
-def test_a_row_counts_as_changed_since_a_lost_version(tmp_path: Path) -> None:  # L212
+def test_a_row_counts_as_changed_since_a_lost_version(tmp_path: Path) -> None:  # L7
     folder = tmp_path / "project"
     write_notes(folder, 5)
     damage_text(folder / "log.db", "text 002")
@@ -209,7 +209,7 @@ def test_a_row_counts_as_changed_since_a_lost_version(tmp_path: Path) -> None:  
         assert [recent.touched("note", ("n0",), since, 6) for since in (2, 3, 4)] == [True, True, False]
 
 
-def test_a_server_reports_lost_history_and_serves_the_rows(tmp_path: Path) -> None:  # L212, L660
+def test_a_server_reports_lost_history_and_serves_the_rows(tmp_path: Path) -> None:  # L7, L9
     id, folder = project(tmp_path / "data")
     damage_text(folder / "log.db", TEXT)
     with ServerThread(tmp_path / "data") as server:
@@ -227,7 +227,7 @@ def test_a_server_reports_lost_history_and_serves_the_rows(tmp_path: Path) -> No
         assert not trimmed.result()
 
 
-def test_damage_that_a_reader_finds_is_repaired_at_once(tmp_path: Path) -> None:  # L215
+def test_damage_that_a_reader_finds_is_repaired_at_once(tmp_path: Path) -> None:  # L7
     id, folder = project(tmp_path / "data")
     with ServerThread(tmp_path / "data") as server:
         assert rows_when_available(sql_for(server, id), COUNT) == [[len(ALL)]]
@@ -240,7 +240,7 @@ def test_damage_that_a_reader_finds_is_repaired_at_once(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("how", [damage_text, lambda path, _: path.write_bytes(b"")], ids=["flipped", "emptied"])
-def test_a_server_starts_with_a_damaged_catalog_log(tmp_path: Path, how: Callable[[Path, str], None]) -> None:  # L212
+def test_a_server_starts_with_a_damaged_catalog_log(tmp_path: Path, how: Callable[[Path, str], None]) -> None:  # L7
     id, _ = project(tmp_path / "data")
     how(tmp_path / "data" / "catalog" / "log.db", id)
     with ServerThread(tmp_path / "data") as server:
@@ -248,7 +248,7 @@ def test_a_server_starts_with_a_damaged_catalog_log(tmp_path: Path, how: Callabl
         server.project()
 
 
-def test_a_project_that_cannot_open_makes_the_server_unready_until_it_can(tmp_path: Path) -> None:  # L661
+def test_a_project_that_cannot_open_makes_the_server_unready_until_it_can(tmp_path: Path) -> None:  # L8
     id, folder = project(tmp_path / "data")
     sound = (folder / "log.db").read_bytes()
     damage_text(folder / "log.db", TEXT)
@@ -263,7 +263,7 @@ def test_a_project_that_cannot_open_makes_the_server_unready_until_it_can(tmp_pa
 
 
 @pytest.mark.parametrize("can_open", [True, False])
-def test_only_an_owner_of_all_projects_learns_which_one_is_damaged(tmp_path: Path, can_open: bool) -> None:  # W764
+def test_only_an_owner_of_all_projects_learns_which_one_is_damaged(tmp_path: Path, can_open: bool) -> None:  # W12
     async def login(token: str | None, connection: object) -> Identity | None:
         grants = {"operator": "*", "tenant": "team-*"}
         return Identity(token, ((grants[token], "owner"),)) if token and token in grants else None

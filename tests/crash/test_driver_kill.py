@@ -1,4 +1,4 @@
-"""The server is killed in each phase of a driver's transaction (SPEC D6, Q12, Q13): all or nothing, as reported."""
+"""The server is killed in each phase of a driver's transaction (SPEC D2, D3, Q9, Q12): all or nothing, as reported."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def found(connection: Connection, name: str) -> int:
 @pytest.mark.parametrize("killed", PHASES)
 def test_a_transaction_is_atomic_if_the_server_is_killed_after_any_statement(
     server: RunningServer, ann: Connection, killed: str
-) -> None:  # D6, Q12, Q13
+) -> None:  # D2, Q9
     outcome = "there"
     try:
         for phase, step in PHASES.items():
@@ -73,7 +73,7 @@ def start_in_background(killer: threading.Thread, server: RunningServer) -> None
 
 def test_the_driver_reports_the_true_outcome_if_the_server_is_killed_during_a_commit(
     server: RunningServer, ann: Connection
-) -> None:  # D6, Q12
+) -> None:  # D2, D3, Q9
     rng = random.Random(3)
     outcome = {}
     for number in range(5):

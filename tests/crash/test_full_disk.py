@@ -15,7 +15,7 @@ from tests.support.write_pipelines import Client, insert, new_pipeline
 
 def test_a_committed_mutation_is_answered_although_data_db_cannot_be_rebuilt(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:  # L14
+) -> None:  # L3
     """After the commit, data.db does not match its log, and there is no space to rebuild it."""
     ann = Client(new_pipeline(tmp_path))
 

@@ -85,7 +85,7 @@ async def check_after_restart(catalog: Catalog, snapshot_stores: SnapshotStores)
 @pytest.mark.parametrize("stride", [7, pytest.param(1, marks=pytest.mark.long)])
 def test_forks_and_restores_are_atomic_if_the_process_is_killed(
     before: Path, tmp_path: Path, stride: int
-) -> None:  # H19
+) -> None:  # H13
     found: list[list[Any]] = []
     step = random.randrange(1 - stride, 1)
     killed = True
@@ -109,7 +109,7 @@ def test_forks_and_restores_are_atomic_if_the_process_is_killed(
 
 
 @pytest.mark.parametrize("stride", [7, pytest.param(1, marks=pytest.mark.long)])
-def test_forks_and_restores_are_atomic_on_a_full_disk(before: Path, tmp_path: Path, stride: int) -> None:  # H19
+def test_forks_and_restores_are_atomic_on_a_full_disk(before: Path, tmp_path: Path, stride: int) -> None:  # H13
     step = random.randrange(1 - stride, 1)
     hit = True
     while hit:

@@ -1,4 +1,4 @@
-"""Imports and deletions, with a crash or a full disk between any two steps (SPEC J9, L11)."""
+"""Imports and deletions, with a crash or a full disk between any two steps (SPEC L11)."""
 
 from __future__ import annotations
 
@@ -30,19 +30,19 @@ def crash_outcomes(folder: Path, how: str, which: str, verb: str = "create") -> 
     return outcomes
 
 
-def test_an_import_killed_at_any_step_is_atomic(tmp_path: Path) -> None:  # J9
+def test_an_import_killed_at_any_step_is_atomic(tmp_path: Path) -> None:  # L11
     outcomes = crash_outcomes(tmp_path, "die", "steps")
     assert set(outcomes) == {"died", "done", "there", "gone"} and outcomes["died"] > 5 and outcomes["gone"] > 1
 
 
-def test_an_import_on_a_full_disk_is_atomic(tmp_path: Path) -> None:  # J9
+def test_an_import_on_a_full_disk_is_atomic(tmp_path: Path) -> None:  # L11
     outcomes = crash_outcomes(tmp_path, "full", "steps")
     assert set(outcomes) <= {"gave up", "done", "there", "gone"} and outcomes["gave up"] > 5
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("how", ["die", "full"])
-def test_an_import_is_atomic_at_every_single_write(tmp_path: Path, how: str) -> None:  # J9
+def test_an_import_is_atomic_at_every_single_write(tmp_path: Path, how: str) -> None:  # L11
     outcomes = crash_outcomes(tmp_path, how, "writes")
     assert not [end for end in outcomes if end.startswith(("broken", "status"))]
 
@@ -54,7 +54,7 @@ def test_a_deletion_is_atomic_at_every_single_write(tmp_path: Path, how: str) ->
     assert not [end for end in outcomes if end.startswith(("broken", "status"))]
 
 
-def test_an_import_resumes_after_the_server_was_killed(tmp_path: Path) -> None:  # J8, J9
+def test_an_import_resumes_after_the_server_was_killed(tmp_path: Path) -> None:  # J4, L11
     sql = """CREATE TABLE t(id INTEGER PRIMARY KEY, a TEXT);
         WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n WHERE i<200000)
         INSERT INTO t SELECT i, 'row '||i FROM n"""
@@ -79,7 +79,7 @@ def test_an_import_resumes_after_the_server_was_killed(tmp_path: Path) -> None: 
         assert found["state"] == "ready" and found["report"]["rows"] == {"t": 200_000}
 
 
-def test_files_of_ended_imports_are_deleted_later(tmp_path: Path) -> None:  # J8
+def test_files_of_ended_imports_are_deleted_later(tmp_path: Path) -> None:
     with ServerThread(tmp_path / "data") as first:
         name = first.http.post("/v1/imports", json={"name": "old", "size": 9}).json()["id"]
     state = tmp_path / "data" / "imports" / name / "import.json"
@@ -90,7 +90,7 @@ def test_files_of_ended_imports_are_deleted_later(tmp_path: Path) -> None:  # J8
         assert list((tmp_path / "data" / "imports").iterdir()) == []
 
 
-def test_concurrent_imports_of_one_name_create_one_project(tmp_path: Path) -> None:  # J9
+def test_concurrent_imports_of_one_name_create_one_project(tmp_path: Path) -> None:  # L11
     content = database_bytes(tmp_path / "sample.db", SAMPLE)
     with ServerThread(tmp_path / "data") as server:
         names = [
@@ -106,7 +106,7 @@ def test_concurrent_imports_of_one_name_create_one_project(tmp_path: Path) -> No
         assert len(list((tmp_path / "data" / "projects").iterdir())) == 1
 
 
-def test_deleting_an_imported_project_deletes_its_base_file(tmp_path: Path) -> None:  # J9
+def test_deleting_an_imported_project_deletes_its_base_file(tmp_path: Path) -> None:  # L11
     with ServerThread(tmp_path / "data") as server:
         project = import_file(server.http, database_bytes(tmp_path / "sample.db", SAMPLE), "gone")["project"]
         server.http.get(f"/v1/projects/{project}/db").raise_for_status()

@@ -1,4 +1,4 @@
-"""Projects and their backups continue after log entries were lost (SPEC L212, A940)."""
+"""Projects and their backups continue after log entries were lost (SPEC L7, A11)."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def write(server: ServerThread, project: str, text: str) -> int:
 @pytest.mark.parametrize("was_backed_up", [False, True])
 def test_a_project_continues_without_the_entry_that_holds_a_long_text(
     tmp_path: Path, was_backed_up: bool
-) -> None:  # Y742, A940
+) -> None:  # L7, A11
     with with_backup(tmp_path) if was_backed_up else ServerThread(tmp_path / "data") as server:
         id = HttpProject(server, NOTES).id
         write(server, id, TEXT)
@@ -74,7 +74,7 @@ def test_a_project_continues_without_the_entry_that_holds_a_long_text(
         wait_for_backup(open_backup(str(tmp_path / "kept")), id, write(server, id, "continued"))
 
 
-def test_damage_that_only_the_backup_reads_does_not_stop_it(tmp_path: Path) -> None:  # L215, A940
+def test_damage_that_only_the_backup_reads_does_not_stop_it(tmp_path: Path) -> None:  # L7, A11
     with ServerThread(tmp_path / "data") as server:
         id = HttpProject(server, NOTES).id
         versions = [write(server, id, text) for text in ("one", "two")]
@@ -85,7 +85,7 @@ def test_damage_that_only_the_backup_reads_does_not_stop_it(tmp_path: Path) -> N
         assert server.http.get("/readyz").json()["history_lost"] == [id]
 
 
-def test_a_server_whose_catalog_has_lost_an_entry_can_be_restored(tmp_path: Path) -> None:  # A940
+def test_a_server_whose_catalog_has_lost_an_entry_can_be_restored(tmp_path: Path) -> None:  # A11
     with ServerThread(tmp_path / "data") as server:
         first = server.project("first")
     damage_entry(tmp_path / "data" / "catalog" / "log.db", "instr(body, ?)", first.encode())

@@ -1,4 +1,4 @@
-"""Deleting and creating a project, with a crash or a full disk between any two steps (SPEC L11, L25, I12)."""
+"""Deleting and creating a project, with a crash or a full disk between any two steps (SPEC L11)."""
 
 from __future__ import annotations
 
@@ -145,7 +145,7 @@ def test_a_deletion_killed_at_any_step_is_atomic(before: Path, tmp_path: Path, s
 
 @pytest.mark.parametrize("stride", [5, pytest.param(1, marks=pytest.mark.long)])
 @pytest.mark.parametrize("once", [True, False])
-def test_a_deletion_on_a_full_disk_is_atomic(before: Path, tmp_path: Path, once: bool, stride: int) -> None:  # L11, L25
+def test_a_deletion_on_a_full_disk_is_atomic(before: Path, tmp_path: Path, once: bool, stride: int) -> None:  # L11
     step = random.randrange(1 - stride, 1)
     hit = True
     while hit:
@@ -170,7 +170,7 @@ def test_a_deletion_on_a_full_disk_is_atomic(before: Path, tmp_path: Path, once:
 
 
 @pytest.mark.parametrize("stride", [5, pytest.param(1, marks=pytest.mark.long)])
-def test_a_creation_on_a_full_disk_does_not_block_the_name(before: Path, tmp_path: Path, stride: int) -> None:  # L25
+def test_a_creation_on_a_full_disk_does_not_block_the_name(before: Path, tmp_path: Path, stride: int) -> None:  # L11
     step = random.randrange(1 - stride, 1)
     hit = True
     while hit:

@@ -1,4 +1,4 @@
-"""Power loss of a cluster node at any moment: the journal completes its files, and none counts as damaged (SPEC K660).
+"""Power loss of a cluster node at any moment: the journal completes its files, and none counts as damaged (SPEC K1).
 
 The two files of a replica are not synced with each commit, so either one may be ahead of the other afterwards.
 """
@@ -89,7 +89,7 @@ def follow(files: Files, folder: Path, journal: Sequence[ProposedEntry]) -> None
 @pytest.mark.parametrize("losses", [15, pytest.param(200, marks=pytest.mark.long)])
 @pytest.mark.parametrize("role", ["leader", "follower"])
 @pytest.mark.parametrize("kind", ["new", "fork", "import"])
-def test_a_power_loss_is_not_reported_as_damage(tmp_path: Path, kind: str, role: str, losses: int) -> None:  # K660
+def test_a_power_loss_is_not_reported_as_damage(tmp_path: Path, kind: str, role: str, losses: int) -> None:  # K1
     synced = tmp_path / "synced"
     synced.mkdir()
     base = None if kind == "new" else create_base(synced, kind == "fork")

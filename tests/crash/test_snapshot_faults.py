@@ -1,4 +1,4 @@
-"""Publishing snapshots with kill -9, full disks, damaged chunks and concurrent work (SPEC I11 to I17)."""
+"""Publishing snapshots with kill -9, full disks, damaged chunks and concurrent work (SPEC I1, I2, I3, I4, I5)."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ def assert_intact(here: PublishingProject, folder: Path) -> None:
 @pytest.mark.parametrize("stride", [7, pytest.param(1, marks=pytest.mark.long)])
 def test_publishing_a_snapshot_is_atomic_if_killed_at_any_step(
     edited_project: Path, tmp_path: Path, stride: int
-) -> None:  # I14
+) -> None:  # I4
     step = random.randrange(1 - stride, 1)
     killed = True
     while killed:
@@ -97,7 +97,7 @@ def test_publishing_a_snapshot_is_atomic_if_killed_at_any_step(
 @pytest.mark.parametrize("once", [True, False])
 def test_publishing_a_snapshot_recovers_from_a_full_disk(
     edited_project: Path, tmp_path: Path, once: bool, stride: int
-) -> None:  # I15
+) -> None:  # I4
     step = random.randrange(1 - stride, 1)
     hit = True
     while hit:
@@ -127,7 +127,7 @@ def test_publishing_a_snapshot_recovers_from_a_full_disk(
 
 
 @pytest.mark.parametrize("seed", [0, *[pytest.param(n, marks=pytest.mark.long) for n in range(1, 40)]])
-def test_a_power_loss_at_any_moment_leaves_only_intact_snapshots(tmp_path: Path, seed: int) -> None:  # I14
+def test_a_power_loss_at_any_moment_leaves_only_intact_snapshots(tmp_path: Path, seed: int) -> None:  # I4
     """Every published snapshot is intact, and the next one equals a snapshot that hashes everything."""
     rng = random.Random(seed)
     files = DiskFiles(f"snapshots-{seed}-{id(rng)}")
@@ -157,7 +157,7 @@ def test_a_power_loss_at_any_moment_leaves_only_intact_snapshots(tmp_path: Path,
         shutil.rmtree(target)
 
 
-def test_a_snapshot_without_a_log_entry_survives_a_power_loss(tmp_path: Path) -> None:  # I14, K74
+def test_a_snapshot_without_a_log_entry_survives_a_power_loss(tmp_path: Path) -> None:  # I4, K9
     """The snapshot of a follower, whose URL has been published."""
     files = DiskFiles(f"snapshots-{tmp_path.name}")
     with publishing_project(tmp_path / "lived", files=files) as here:
@@ -180,7 +180,7 @@ def first_chunk(here: PublishingProject, snapshot: Snapshot, index: int = 1) -> 
 
 
 @pytest.mark.parametrize("damage", ["lost", "flipped", "swapped", "short"])
-def test_a_damaged_chunk_is_rebuilt_and_never_served(tmp_path: Path, damage: str) -> None:  # I17
+def test_a_damaged_chunk_is_rebuilt_and_never_served(tmp_path: Path, damage: str) -> None:  # I2
     with publishing_project(tmp_path) as here:
         here.write(0, 100, any="x" * 1500)
         snapshot = here.publish()
@@ -201,7 +201,7 @@ def test_a_damaged_chunk_is_rebuilt_and_never_served(tmp_path: Path, damage: str
         assert path.read_bytes() == whole and len(here.content(snapshot)) == snapshot.manifest.size
 
 
-def test_a_damaged_manifest_causes_a_full_rehash(tmp_path: Path) -> None:  # I17
+def test_a_damaged_manifest_causes_a_full_rehash(tmp_path: Path) -> None:  # I2
     with publishing_project(tmp_path) as here:
         here.write(0, 30)
         here.publish()
@@ -216,7 +216,7 @@ def test_a_damaged_manifest_causes_a_full_rehash(tmp_path: Path) -> None:  # I17
     here.pipeline.close()
 
 
-def test_a_chunk_is_kept_while_any_snapshot_uses_it(tmp_path: Path) -> None:  # I12
+def test_a_chunk_is_kept_while_any_snapshot_uses_it(tmp_path: Path) -> None:  # I5
     with publishing_project(tmp_path) as here:
         here.write(0, 100, any="x" * 1500)
         first = here.publish()
@@ -236,7 +236,7 @@ def test_a_chunk_is_kept_while_any_snapshot_uses_it(tmp_path: Path) -> None:  # 
             here.content(first)
 
 
-def test_chunks_of_an_open_batch_are_not_deleted(tmp_path: Path) -> None:  # I12
+def test_chunks_of_an_open_batch_are_not_deleted(tmp_path: Path) -> None:  # I5
     with publishing_project(tmp_path) as here:
         here.write(0, 10)
         here.publish()
@@ -265,23 +265,23 @@ def retired_seqs(snapshots: list[SnapshotAge], started: float = 0.0) -> list[int
     return [name.seq for name in retired(snapshots, POLICY, NOW, started)]
 
 
-def test_the_newest_snapshot_is_never_deleted() -> None:  # I11
+def test_the_newest_snapshot_is_never_deleted() -> None:  # I5
     assert retired_seqs(ages((9e5, None))) == []
 
 
-def test_a_snapshot_is_deleted_some_time_after_its_successor_or_last_reader() -> None:  # I11
+def test_a_snapshot_is_deleted_some_time_after_its_successor_or_last_reader() -> None:  # I5
     assert retired_seqs(ages((500, None), (101, None), (99, None))) == [0]
     assert retired_seqs(ages((5000, 4000), (3000, None), (2000, 900), (1500, None))) == [0, 1]
     assert retired_seqs(ages((5000, float("-inf")), (3000, None))) == []
     assert retired_seqs(ages((500, None), (101, None)), started=NOW - 50) == []
 
 
-def test_the_oldest_unread_snapshots_above_the_limit_are_deleted() -> None:  # I11
+def test_the_oldest_unread_snapshots_above_the_limit_are_deleted() -> None:  # I5
     snapshots = ages((60, IN_USE_SECONDS / 2), (50, None), (40, None), (30, None), (20, None), (10, None))
     assert retired_seqs(snapshots) == [1, 2]
 
 
-def test_reading_a_snapshot_delays_its_deletion(tmp_path: Path) -> None:  # I11
+def test_reading_a_snapshot_delays_its_deletion(tmp_path: Path) -> None:  # I5
     with publishing_project(tmp_path) as here:
         here.write(0, 1)
         first = here.publish()

@@ -93,7 +93,7 @@ def stored_digest(data: Path, project: str) -> tuple[int, int]:
     return int.from_bytes(stated, "big"), digests.database_digest(database, read_tables(database).values())
 
 
-def test_random_values_are_identical_in_every_feed_and_after_recovery(tmp_path: Path) -> None:  # Q4, Q19
+def test_random_values_are_identical_in_every_feed_and_after_recovery(tmp_path: Path) -> None:  # Q2, Q15
     with RunningServer(tmp_path / "data") as server:
         project = server.create("chance", TRIGGERED)
         followers = [Follower(server, project) for _ in range(3)]
@@ -126,7 +126,7 @@ def steps(ann: SqlSocket, id: list[Any], name: str) -> Iterator[Callable[[], obj
 
 
 @pytest.mark.parametrize("end", ["server", "connection"])
-def test_a_transaction_is_atomic_if_the_server_or_the_connection_ends(tmp_path: Path, end: str) -> None:  # Q12
+def test_a_transaction_is_atomic_if_the_server_or_the_connection_ends(tmp_path: Path, end: str) -> None:  # Q9
     with RunningServer(tmp_path / "data") as server:
         project = server.create("in the middle", SCENE)
         counter = 0
@@ -192,7 +192,7 @@ class _Full(SingleNode):
         return "committed"
 
 
-def test_a_commit_on_a_full_disk_has_no_effect_and_can_be_retried(tmp_path: Path) -> None:  # Q12
+def test_a_commit_on_a_full_disk_has_no_effect_and_can_be_retried(tmp_path: Path) -> None:  # Q9
     replicator = _Full()
     pipeline = new_pipeline(tmp_path, replicator=replicator)
     held, _ = pipeline.begin_transaction(None)
@@ -227,7 +227,7 @@ TREE = {
 }
 
 
-def test_cascades_within_a_table_and_swapped_unique_values_replay(tmp_path: Path) -> None:  # Q4
+def test_cascades_within_a_table_and_swapped_unique_values_replay(tmp_path: Path) -> None:  # Q2
     with RunningServer(tmp_path / "data") as server:
         project = server.create("tree", TREE)
         with sql_socket(server, project) as ann:

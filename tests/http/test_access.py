@@ -218,12 +218,12 @@ STATUSES = {"bad_request": "400", "unauthenticated": "401", "forbidden": "403", 
 
 @pytest.mark.quick
 @pytest.mark.parametrize("case", [case for case in TABLE if not case.needs_cluster], ids=lambda case: case.action)
-def test_each_caller_gets_the_answer_in_the_table(case: Case, standalone: Site) -> None:  # P6, P9, P720
+def test_each_caller_gets_the_answer_in_the_table(case: Case, standalone: Site) -> None:  # P3, P4, P5
     assert answers(standalone, case) == case.expected
 
 
 @pytest.mark.parametrize("case", [case for case in TABLE if case.needs_cluster], ids=lambda case: case.action)
-def test_each_caller_of_a_cluster_gets_the_answer_in_the_table(case: Case, cluster: Site) -> None:  # P6
+def test_each_caller_of_a_cluster_gets_the_answer_in_the_table(case: Case, cluster: Site) -> None:  # P3, P4
     assert answers(cluster, case) == case.expected
 
 

@@ -81,14 +81,14 @@ RIGHTS: list[tuple[str, str, dict[str, Any], list[int]]] = [
 @pytest.mark.parametrize(("method", "path", "more", "expected"), RIGHTS, ids=[f"{r[0]} {r[1]}" for r in RIGHTS])
 def test_each_role_has_exactly_its_permissions(
     secured: ServerWithKeys, method: str, path: str, more: dict[str, Any], expected: list[int]
-) -> None:  # P6
+) -> None:  # P3
     project = secured.project()
     roles: list[Role] = ["reader", "editor", "owner"]
     tokens = [None, secured.make("eve", {"other": "owner"}), *(secured.make("ada", {project: role}) for role in roles)]
     assert [secured.status(method, f"/v1/projects/{project}{path}", token, **more) for token in tokens] == expected
 
 
-def test_responses_do_not_reveal_whether_a_private_project_exists(secured: ServerWithKeys) -> None:  # P6
+def test_responses_do_not_reveal_whether_a_private_project_exists(secured: ServerWithKeys) -> None:  # P4
     eve = secured.make("eve", {"other": "owner"})
     there = secured.project()
     not_there = "0" * 32
@@ -101,7 +101,7 @@ def test_responses_do_not_reveal_whether_a_private_project_exists(secured: Serve
         assert len(answers) == 1
 
 
-def test_the_project_list_has_only_readable_projects(secured: ServerWithKeys) -> None:  # P6
+def test_the_project_list_has_only_readable_projects(secured: ServerWithKeys) -> None:  # P4
     secured.project("team-red"), secured.project("team-blue")
     token = secured.make("ada", {"team-r*": "reader"})
     found = httpx.get(f"{secured.url}/v1/projects", headers={"authorization": f"Bearer {token}"}).json()["projects"]
@@ -109,7 +109,7 @@ def test_the_project_list_has_only_readable_projects(secured: ServerWithKeys) ->
     assert secured.status("GET", "/v1/projects", None) == 401
 
 
-def test_projects_are_created_and_renamed_only_within_owned_names(secured: ServerWithKeys) -> None:  # P6
+def test_projects_are_created_and_renamed_only_within_owned_names(secured: ServerWithKeys) -> None:  # P3
     ada = secured.make("ada", {"ada-*": "owner"})
     body = {"contract": NOTES}
     assert secured.status("POST", "/v1/projects", ada, json={**body, "name": "ada-1"}) == 201
@@ -119,7 +119,7 @@ def test_projects_are_created_and_renamed_only_within_owned_names(secured: Serve
     assert secured.status("PATCH", f"/v1/projects/{found}", ada, json={"name": "ada-2"}) == 200
 
 
-def test_a_pattern_of_names_opens_no_project_by_its_id(tmp_path: Path) -> None:  # P230
+def test_a_pattern_of_names_opens_no_project_by_its_id(tmp_path: Path) -> None:  # P2
     patterns = [f"{digit}*" for digit in "0123456789abcdef"]
     with ServerWithKeys(tmp_path, public=patterns) as server:
         project = server.project("~ private ~")
@@ -131,20 +131,20 @@ def test_a_pattern_of_names_opens_no_project_by_its_id(tmp_path: Path) -> None: 
             assert ws.receive()["code"] == "not_found"
 
 
-def test_no_project_is_named_like_an_id(secured: ServerWithKeys) -> None:  # P230
+def test_no_project_is_named_like_an_id(secured: ServerWithKeys) -> None:  # P2
     other = secured.project()
     for name in (other, other.upper()):
         answer = secured.http.post("/v1/projects", json={"name": name, "contract": NOTES})
         assert (answer.status_code, "project id" in answer.json()["error"]["message"]) == (422, True)
 
 
-def test_name_variants_do_not_bypass_ownership(secured: ServerWithKeys) -> None:  # P230
+def test_name_variants_do_not_bypass_ownership(secured: ServerWithKeys) -> None:  # P2
     ada = secured.make("ada", {"cafe*": "owner"})
     body = {"name": "cafe\u0301 plan", "contract": NOTES}  # stored as caf\u00e9, not in her namespace
     assert secured.status("POST", "/v1/projects", ada, json=body) == 403
 
 
-def test_a_token_sees_the_contracts_of_projects_that_it_may_read(secured: ServerWithKeys) -> None:  # P231
+def test_a_token_sees_the_contracts_of_projects_that_it_may_read(secured: ServerWithKeys) -> None:  # P4
     for version in (NOTES, {**NOTES, "title": "newer"}):
         assert secured.http.put("/v1/contracts/secret", json=version).status_code == 201
     assert secured.http.post("/v1/projects", json={"name": "shared", "contract": "secret"}).status_code == 201
@@ -162,7 +162,7 @@ def test_a_token_sees_the_contracts_of_projects_that_it_may_read(secured: Server
     assert secured.status("POST", "/v1/projects", eve, json={"name": "eve-1", "contract": "secret"}) == 404
 
 
-def test_an_address_can_name_the_project_without_revealing_hidden_ones(secured: ServerWithKeys) -> None:  # W10, P6
+def test_an_address_can_name_the_project_without_revealing_hidden_ones(secured: ServerWithKeys) -> None:  # P4
     project = secured.project("Plan Ä")
     path = f"{secured.url}/v1/projects/name:plan%20%C3%84"
     assert secured.http.get(path).json()["id"] == project
@@ -172,7 +172,7 @@ def test_an_address_can_name_the_project_without_revealing_hidden_ones(secured: 
     assert (hidden.status_code, hidden.text.replace("plan", "plam")) == (404, missing.text)
 
 
-def test_contracts_and_metrics_require_the_owner_of_everything(secured: ServerWithKeys) -> None:  # P6
+def test_contracts_and_metrics_require_the_owner_of_everything(secured: ServerWithKeys) -> None:  # P3
     ada = secured.make("ada", {"ada-*": "owner"})
     assert secured.status("PUT", "/v1/contracts/notes", ada, json=NOTES) == 403
     assert secured.status("GET", "/v1/contracts", ada) == 200
@@ -180,18 +180,18 @@ def test_contracts_and_metrics_require_the_owner_of_everything(secured: ServerWi
 
 
 @pytest.mark.parametrize("header", ["Bearer", "Bearer x.y.z", "Basic YTpi", "bearer " + "a" * 9000, "x"])
-def test_every_invalid_token_gets_the_same_response(secured: ServerWithKeys, header: str) -> None:  # P2
+def test_every_invalid_token_gets_the_same_response(secured: ServerWithKeys, header: str) -> None:  # P1
     answer = httpx.get(f"{secured.url}/v1/projects", headers={"authorization": header})
     assert (answer.status_code, answer.headers["www-authenticate"]) == (401, "Bearer")
     assert answer.json()["error"]["message"] == "a valid token is required"
 
 
-def test_a_token_in_the_url_is_ignored(secured: ServerWithKeys) -> None:  # P7
+def test_a_token_in_the_url_is_ignored(secured: ServerWithKeys) -> None:  # P11
     for name in ("token", "access_token", "authorization"):
         assert secured.status("GET", f"/v1/projects?{name}={secured.token}", None) == 401
 
 
-def test_no_token_is_ever_logged_or_counted(secured: ServerWithKeys, caplog: pytest.LogCaptureFixture) -> None:  # P7
+def test_no_token_is_ever_logged_or_counted(secured: ServerWithKeys, caplog: pytest.LogCaptureFixture) -> None:  # P11
     caplog.set_level(logging.DEBUG)
     logging.getLogger("httpx").setLevel("WARNING")
     bad = "eyJ0b2tlbiI6ImNhbmFyeSJ9.Y2FuYXJ5Y2FuYXJ5.Y2FuYXJ5"
@@ -210,7 +210,7 @@ def test_no_token_is_ever_logged_or_counted(secured: ServerWithKeys, caplog: pyt
     assert [part for part in secrets if part in lines or part in secured.http.get("/metrics").text] == []
 
 
-def test_a_websocket_requires_a_token_for_its_project(secured: ServerWithKeys) -> None:  # P6
+def test_a_websocket_requires_a_token_for_its_project(secured: ServerWithKeys) -> None:  # P3
     project = secured.project()
     eve = secured.make("eve", {"other": "owner"})
     for token, code in ((None, "unauthenticated"), ("x.y.z", "unauthenticated"), (eve, "not_found")):
@@ -220,7 +220,7 @@ def test_a_websocket_requires_a_token_for_its_project(secured: ServerWithKeys) -
             assert json.loads(socket.recv())["code"] == code
 
 
-def test_a_renewed_token_can_add_the_right_to_write(secured: ServerWithKeys) -> None:  # P4
+def test_a_renewed_token_can_add_the_right_to_write(secured: ServerWithKeys) -> None:  # P3
     project = secured.project()
     with secured.open(project, secured.make("ada", {project: "reader"})) as ws:
         assert ws.welcome["role"] == "reader"
@@ -232,7 +232,7 @@ def test_a_renewed_token_can_add_the_right_to_write(secured: ServerWithKeys) -> 
         assert ws.receive()["commits"][0]["by"] == "ada"
 
 
-def test_a_reader_cannot_use_the_client_id_of_an_editor(secured: ServerWithKeys) -> None:  # P4
+def test_a_reader_cannot_use_the_client_id_of_an_editor(secured: ServerWithKeys) -> None:  # P12
     project = secured.project()
     with secured.open(project) as editor, secured.open(project, secured.make("eve", {project: "reader"})) as reader:
         reader.send("push", id=[editor.client, 1], changes=[])
@@ -241,7 +241,7 @@ def test_a_reader_cannot_use_the_client_id_of_an_editor(secured: ServerWithKeys)
         assert editor.receive()["commits"][0]["id"] == [editor.client, 1]
 
 
-def test_a_reader_gets_an_answer_to_each_of_many_pushes(secured: ServerWithKeys) -> None:  # P4, W7
+def test_a_reader_gets_an_answer_to_each_of_many_pushes(secured: ServerWithKeys) -> None:  # P3, W9
     project = secured.project()
     with secured.open(project, secured.make("eve", {project: "reader"})) as reader:
         for counter in range(1, 1001):
@@ -249,28 +249,28 @@ def test_a_reader_gets_an_answer_to_each_of_many_pushes(secured: ServerWithKeys)
         assert [reader.receive()["id"][1] for _ in range(1000)] == list(range(1, 1001))
 
 
-def test_a_rejected_mutation_of_a_reader_includes_the_version(secured: ServerWithKeys) -> None:  # P4, W11
+def test_a_rejected_mutation_of_a_reader_includes_the_version(secured: ServerWithKeys) -> None:  # P3, W1
     project = secured.project()
     reader = {"authorization": f"Bearer {secured.make('eve', {project: 'reader'})}"}
     answer = secured.http.post(f"/v1/projects/{project}/mutations", content="not even decoded", headers=reader)
     assert (answer.status_code, answer.json()["error"]["code"], answer.json()["version"]) == (403, "forbidden", 1)
 
 
-def test_a_renewed_token_without_access_ends_the_connection(secured: ServerWithKeys) -> None:  # P5
+def test_a_renewed_token_without_access_ends_the_connection(secured: ServerWithKeys) -> None:  # P8
     project = secured.project()
     with secured.open(project, secured.make("ada", {project: "editor"})) as ws:
         ws.send("auth", token=secured.make("ada", {"other": "editor"}))
         assert (ws.receive()["code"], ws.closed()) == ("not_found", 1008)
 
 
-def test_another_user_cannot_take_over_a_connected_client(secured: ServerWithKeys) -> None:  # P8
+def test_another_user_cannot_take_over_a_connected_client(secured: ServerWithKeys) -> None:  # P12
     project = secured.project()
     with secured.open(project) as ws:
         with secured.open(project, secured.make("eve", {project: "editor"}), client=ws.client) as other:
             assert other.welcome["code"] == "foreign_client"
 
 
-def test_a_reader_cannot_keep_an_editor_out_by_using_its_client_id(secured: ServerWithKeys) -> None:  # P8
+def test_a_reader_cannot_keep_an_editor_out_by_using_its_client_id(secured: ServerWithKeys) -> None:  # P12
     project = secured.project()
     with secured.open(project, secured.make("eve", {project: "reader"})) as eve:
         body = {"id": [eve.client, 1], "changes": []}  # an edit that an editor made offline
@@ -280,7 +280,7 @@ def test_a_reader_cannot_keep_an_editor_out_by_using_its_client_id(secured: Serv
             assert (eve.receive()["code"], eve.closed()) == ("replaced", 1008)
 
 
-def test_an_editor_does_not_inherit_the_presence_of_a_reader(secured: ServerWithKeys) -> None:  # P8
+def test_an_editor_does_not_inherit_the_presence_of_a_reader(secured: ServerWithKeys) -> None:  # P12
     project = secured.project()
     with secured.open(project) as ada, secured.open(project, secured.make("eve", {project: "reader"})) as eve:
         eve.send("presence", state={"cursor": 1})
@@ -289,7 +289,7 @@ def test_an_editor_does_not_inherit_the_presence_of_a_reader(secured: ServerWith
             assert ada.receive()["peers"] == {eve.client: None}
 
 
-def test_another_editor_cannot_push_with_the_id_of_a_connected_client(secured: ServerWithKeys) -> None:  # P8
+def test_another_editor_cannot_push_with_the_id_of_a_connected_client(secured: ServerWithKeys) -> None:  # P12
     project = secured.project()
     with secured.open(project) as ada, secured.open(project, secured.make("eve", {project: "editor"})) as eve:
         eve.send("push", id=[ada.client, 1], changes=[])
@@ -298,7 +298,7 @@ def test_another_editor_cannot_push_with_the_id_of_a_connected_client(secured: S
         assert ada.receive()["commits"][0]["id"] == [ada.client, 1]
 
 
-def test_the_client_id_of_a_reader_who_becomes_an_editor_is_reserved(secured: ServerWithKeys) -> None:  # P8
+def test_the_client_id_of_a_reader_who_becomes_an_editor_is_reserved(secured: ServerWithKeys) -> None:  # P12
     project = secured.project()
     eve = secured.make("eve", {project: "editor"})
     with secured.open(project, secured.make("ada", {project: "reader"})) as ada, secured.open(project, eve) as other:
@@ -310,7 +310,7 @@ def test_the_client_id_of_a_reader_who_becomes_an_editor_is_reserved(secured: Se
         assert ada.receive()["commits"][0]["by"] == "ada"
 
 
-def test_public_projects_are_readable_without_a_token(tmp_path: Path) -> None:  # P9
+def test_public_projects_are_readable_without_a_token(tmp_path: Path) -> None:  # P5
     with ServerWithKeys(tmp_path, public=["show-*"]) as server:
         visible = server.project("show-1")
         hidden = server.project("hidden")
@@ -331,7 +331,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
 @pytest.mark.parametrize(
     "origin", ["http://evil.example", "null", "https://app.example.evil", "http://app.example", "file://", "http://["]
 )
-def test_pages_of_other_origins_cannot_write_or_connect(site: ServerThread, origin: str) -> None:  # P10
+def test_pages_of_other_origins_cannot_write_or_connect(site: ServerThread, origin: str) -> None:  # P13
     answer = site.http.post("/v1/projects", json={"name": "x", "contract": NOTES}, headers={"origin": origin})
     assert (answer.status_code, answer.json()["error"]["code"]) == (403, "forbidden")
     assert "access-control-allow-origin" not in site.http.get("/v1/projects", headers={"origin": origin}).headers
@@ -340,7 +340,7 @@ def test_pages_of_other_origins_cannot_write_or_connect(site: ServerThread, orig
     assert rejected.value.response.status_code == 403
 
 
-def test_pages_of_allowed_origins_can_write_and_connect(site: ServerThread) -> None:  # P10
+def test_pages_of_allowed_origins_can_write_and_connect(site: ServerThread) -> None:  # P13
     origin = {"origin": "https://app.example"}
     answer = site.http.get("/v1/projects", headers=origin)
     assert (answer.headers["access-control-allow-origin"], answer.headers["vary"]) == ("https://app.example", "Origin")
@@ -355,11 +355,11 @@ def test_pages_of_allowed_origins_can_write_and_connect(site: ServerThread) -> N
         pass
 
 
-def test_pages_of_the_same_origin_can_write_and_connect(site: ServerThread) -> None:  # P10
+def test_pages_of_the_same_origin_can_write_and_connect(site: ServerThread) -> None:  # P13
     assert site.http.put("/v1/contracts/own", json=NOTES, headers={"origin": site.url}).status_code == 201
 
 
-def test_errors_have_cors_headers(site: ServerThread) -> None:  # P10
+def test_errors_have_cors_headers(site: ServerThread) -> None:  # P13
     answer = site.http.get("/v1/projects/nowhere", headers={"origin": "https://app.example"})
     assert (answer.status_code, answer.headers["access-control-allow-origin"]) == (404, "https://app.example")
 
@@ -368,13 +368,13 @@ FOREIGN_HOSTS = ["evil.example", "evil.example:80", "localhost.evil.example", "1
 
 
 @pytest.mark.parametrize("host", FOREIGN_HOSTS)
-def test_without_keys_only_local_host_names_are_accepted(site: ServerThread, host: str) -> None:  # P11
+def test_without_keys_only_local_host_names_are_accepted(site: ServerThread, host: str) -> None:  # P14
     answer = site.http.get("/v1/projects", headers={"host": host})
     assert (answer.status_code, answer.json()["error"]["code"]) == (421, "misdirected")
 
 
 @pytest.mark.parametrize("host", ["localhost", "LOCALHOST:8080", "127.0.0.1", "[::1]:8080"])
-def test_local_host_names_are_accepted(site: ServerThread, host: str) -> None:  # P11
+def test_local_host_names_are_accepted(site: ServerThread, host: str) -> None:  # P14
     assert site.http.get("/healthz", headers={"host": host}).status_code == 200
 
 
@@ -384,7 +384,7 @@ async def by_cookie(token: str | None, connection: HTTPConnection) -> Identity |
     return Identity(user, (("*", "editor"),)) if user else None
 
 
-def test_a_custom_authenticator_replaces_tokens(tmp_path: Path) -> None:  # P12
+def test_a_custom_authenticator_replaces_tokens(tmp_path: Path) -> None:  # P15
     with ServerThread(tmp_path / "data", authenticate=by_cookie) as server:
         assert server.http.get("/v1/projects").status_code == 401
         answer = server.http.get("/v1/projects", headers={"cookie": "user=ada"})
@@ -395,7 +395,7 @@ def test_a_custom_authenticator_replaces_tokens(tmp_path: Path) -> None:  # P12
         assert created.status_code == 403
 
 
-def test_the_application_can_be_mounted_in_another(tmp_path: Path) -> None:  # W19
+def test_the_application_can_be_mounted_in_another(tmp_path: Path) -> None:  # W13
     inner = create_app(tmp_path / "data", hosts=["outer.example"])
 
     @asynccontextmanager
@@ -418,7 +418,7 @@ def test_the_application_can_be_mounted_in_another(tmp_path: Path) -> None:  # W
     assert 'href="console/assets/' in console
 
 
-def test_requests_before_startup_are_unavailable(tmp_path: Path) -> None:  # W19
+def test_requests_before_startup_are_unavailable(tmp_path: Path) -> None:  # W13
     async def send_requests() -> httpx.Response:
         transport = httpx.ASGITransport(create_app(tmp_path))
         async with httpx.AsyncClient(transport=transport, base_url="http://localhost") as http:
@@ -433,7 +433,7 @@ def test_requests_before_startup_are_unavailable(tmp_path: Path) -> None:  # W19
 )
 def test_a_disk_that_rejects_writes_makes_the_server_unready(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, number: int, message: str
-) -> None:  # L662
+) -> None:  # L9
     def create(files: Files, path: Path, content: bytes) -> None:
         raise OSError(number, os.strerror(number))
 
@@ -445,7 +445,7 @@ def test_a_disk_that_rejects_writes_makes_the_server_unready(
         assert server.http.get("/readyz").json() == {"status": "ready"}
 
 
-def test_a_stopped_catalog_becomes_ready_without_other_requests(tmp_path: Path) -> None:  # L18
+def test_a_stopped_catalog_becomes_ready_without_other_requests(tmp_path: Path) -> None:  # L9
     async def send_requests() -> list[int]:
         app = create_app(tmp_path)
         inside = httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://localhost")
@@ -458,7 +458,7 @@ def test_a_stopped_catalog_becomes_ready_without_other_requests(tmp_path: Path) 
     assert asyncio.run(send_requests()) == [503, 200]
 
 
-def test_a_stopped_project_makes_the_server_unready_until_it_reopens(tmp_path: Path) -> None:  # L18
+def test_a_stopped_project_makes_the_server_unready_until_it_reopens(tmp_path: Path) -> None:  # L9
     async def send_requests() -> list[httpx.Response]:
         app = create_app(tmp_path)
         inside = httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://localhost")
@@ -482,7 +482,7 @@ def test_a_stopped_project_makes_the_server_unready_until_it_reopens(tmp_path: P
     assert again.json() == {"version": 2} and ready.status_code == 200
 
 
-def test_a_server_function_is_called_by_its_name(tmp_path: Path) -> None:  # W20
+def test_a_server_function_is_called_by_its_name(tmp_path: Path) -> None:  # M16
     app = create_app(tmp_path / "data")
 
     @app.function("stamp")
@@ -501,7 +501,7 @@ def test_a_server_function_is_called_by_its_name(tmp_path: Path) -> None:  # W20
         assert (unknown.status_code, unknown.json()["error"]["code"]) == (404, "unknown_function")
 
 
-def test_contracts_of_the_folder_are_loaded_at_startup(tmp_path: Path) -> None:  # W21
+def test_contracts_of_the_folder_are_loaded_at_startup(tmp_path: Path) -> None:  # C7
     (tmp_path / "contracts").mkdir()
     with pytest.raises(NoContracts), ServerThread(tmp_path / "data", contracts=tmp_path / "contracts"):
         pass
@@ -511,13 +511,13 @@ def test_contracts_of_the_folder_are_loaded_at_startup(tmp_path: Path) -> None: 
         assert (created.status_code, created.json()["contract"]) == (201, "notes")
 
 
-def test_a_data_directory_serves_one_process_at_a_time(tmp_path: Path) -> None:  # W22
+def test_a_data_directory_serves_one_process_at_a_time(tmp_path: Path) -> None:  # L16
     with ServerThread(tmp_path / "data"):
         with pytest.raises(DirectoryInUse, match=f"{tmp_path}/data is in use"), ServerThread(tmp_path / "data"):
             pass
 
 
-def test_data_survives_a_restart(tmp_path: Path) -> None:  # W22
+def test_data_survives_a_restart(tmp_path: Path) -> None:  # L1
     with ServerThread(tmp_path / "data") as server:
         project = server.project("kept")
         with server.open(project) as ws:
@@ -528,7 +528,7 @@ def test_data_survives_a_restart(tmp_path: Path) -> None:  # W22
             assert ws.receive()["commits"][0]["changes"][0][2] == ["a"]
 
 
-def test_shutdown_tells_clients_when_to_reconnect(tmp_path: Path) -> None:  # W9
+def test_shutdown_tells_clients_when_to_reconnect(tmp_path: Path) -> None:  # W5
     with ServerThread(tmp_path / "data") as server:
         project = server.project()
         with (
@@ -547,7 +547,7 @@ def test_shutdown_tells_clients_when_to_reconnect(tmp_path: Path) -> None:  # W9
 
 
 @pytest.mark.parametrize("change", [{"public": False}, {"name": "hidden"}])
-def test_a_client_that_loses_read_access_gets_no_more_commits(tmp_path: Path, change: dict[str, Any]) -> None:  # P13
+def test_a_client_that_loses_read_access_gets_no_more_commits(tmp_path: Path, change: dict[str, Any]) -> None:  # P9
     with ServerWithKeys(tmp_path, public=["show-*"] if "name" in change else []) as server:
         project = server.project("show-1")
         server.http.patch(f"/v1/projects/{project}", json={"public": "public" in change})
@@ -565,7 +565,7 @@ def test_a_client_that_loses_read_access_gets_no_more_commits(tmp_path: Path, ch
             assert "data: unauthenticated" in rest and not any("secret" in line for line in rest)
 
 
-def test_visitors_with_different_addresses_do_not_share_limits(tmp_path: Path) -> None:  # W7, Q15
+def test_visitors_with_different_addresses_do_not_share_limits(tmp_path: Path) -> None:  # W9
     with ServerWithKeys(tmp_path, public=["show-*"], limits=Limits(sockets_per_user=1)) as server:
         project = server.project("show-1")
         for path in ("live", "sql"):
@@ -579,7 +579,7 @@ def test_visitors_with_different_addresses_do_not_share_limits(tmp_path: Path) -
             assert answers == ["welcome", "goodbye", "welcome"]
 
 
-def test_a_client_cannot_claim_to_be_another_sender(tmp_path: Path) -> None:  # W230
+def test_a_client_cannot_claim_to_be_another_sender(tmp_path: Path) -> None:  # W4
     with ServerWithKeys(tmp_path, public=["show-*"]) as server:
         project = server.project("show-1")
         with server.open(project) as owner, anonymous(server, project) as visitor:
@@ -589,7 +589,7 @@ def test_a_client_cannot_claim_to_be_another_sender(tmp_path: Path) -> None:  # 
 
 def test_access_lost_by_a_partly_failed_change_ends_the_connection(
     secured: ServerWithKeys, monkeypatch: pytest.MonkeyPatch
-) -> None:  # P13
+) -> None:  # P9
     async def publish(*_: object) -> None:
         raise Unavailable("the disk is full")
 
@@ -601,7 +601,7 @@ def test_access_lost_by_a_partly_failed_change_ends_the_connection(
         assert (ada.receive()["code"], ada.closed()) == ("not_found", 1008)
 
 
-def test_access_lost_during_the_handshake_ends_the_connection(tmp_path: Path) -> None:  # P13
+def test_access_lost_during_the_handshake_ends_the_connection(tmp_path: Path) -> None:  # P9
     with ServerWithKeys(tmp_path) as server:
         project = server.project()
         server.http.patch(f"/v1/projects/{project}", json={"public": True})

@@ -68,7 +68,7 @@ def restore(server: ServerThread, **body: Any) -> httpx.Response:
     return server.http.post("/v1/backup/restore", json=body)
 
 
-def test_a_restored_project_cannot_be_merged_with_its_fork(server: ServerThread) -> None:  # H24
+def test_a_restored_project_cannot_be_merged_with_its_fork(server: ServerThread) -> None:  # H9
     plan = HttpProject(server)
     plan.do(["i", "note", ["a"], {"text": "a"}])
     other = fork(server, plan)
@@ -80,7 +80,7 @@ def test_a_restored_project_cannot_be_merged_with_its_fork(server: ServerThread)
         assert error(rejected) == (409, "unrelated") and "restored" in rejected.text
 
 
-def test_a_project_is_restored_in_place_and_its_clients_continue(server: ServerThread) -> None:  # A6, A7, A8
+def test_a_project_is_restored_in_place_and_its_clients_continue(server: ServerThread) -> None:  # A3, A4
     project = server.project("Plan")
     before = write_three_versions(server, project)
     epoch = before.welcome["epoch"]
@@ -101,14 +101,14 @@ def test_a_project_is_restored_in_place_and_its_clients_continue(server: ServerT
     assert "three" in texts(server, former.json()["id"])
 
 
-def test_a_feed_ends_when_its_project_is_restored(server: ServerThread) -> None:  # W13
+def test_a_feed_ends_when_its_project_is_restored(server: ServerThread) -> None:  # F2
     project = server.project()
     write_three_versions(server, project)
     address = f"/v1/projects/{project}/commits"
     live = {"accept": "text/event-stream"}
     url = f"sharelite://127.0.0.1:{server.port}/{project}"
 
-    async def follow() -> None:  # D10
+    async def follow() -> None:  # D4
         async with aclosing(dbapi.feed(url, after=3)) as commits:
             assert (await anext(commits)).version == 4
             following.set()
@@ -136,7 +136,7 @@ def test_a_feed_ends_when_its_project_is_restored(server: ServerThread) -> None:
     assert server.http.get(address, params={"after": 4, "epoch": now}).json()["version"] == 5
 
 
-def test_a_driver_connection_starts_over_after_a_restore(server: ServerThread) -> None:  # D10
+def test_a_driver_connection_starts_over_after_a_restore(server: ServerThread) -> None:  # D4
     project = server.project()
     write_three_versions(server, project)
     with dbapi.connect(f"sharelite://127.0.0.1:{server.port}/{project}", timeout=TIMEOUT) as connection:
@@ -146,7 +146,7 @@ def test_a_driver_connection_starts_over_after_a_restore(server: ServerThread) -
         assert connection.version == 2
 
 
-def test_one_of_two_concurrent_restores_is_rejected(server: ServerThread) -> None:  # A8
+def test_one_of_two_concurrent_restores_is_rejected(server: ServerThread) -> None:  # A4
     project = server.project()
     write_three_versions(server, project)
     with ThreadPoolExecutor() as pool:
@@ -157,11 +157,11 @@ def test_one_of_two_concurrent_restores_is_rejected(server: ServerThread) -> Non
 
 
 @pytest.mark.parametrize("point", [{"version": 10**25}, {"version": 0}, {"at": 10**25}, {"at": -1}])
-def test_an_invalid_restore_point_is_a_bad_request(server: ServerThread, point: dict[str, int]) -> None:  # W23
+def test_an_invalid_restore_point_is_a_bad_request(server: ServerThread, point: dict[str, int]) -> None:  # W8
     assert error(restore(server, project="nothing", **point)) == (400, "bad_request")
 
 
-def test_a_project_can_be_restored_as_a_new_one(server: ServerThread) -> None:  # A6
+def test_a_project_can_be_restored_as_a_new_one(server: ServerThread) -> None:  # A3
     project = server.project("Taken")
     write_three_versions(server, project)
     wait_for_backup(open_backup(str(server.app.settings.backup)), project, 4)
@@ -173,7 +173,7 @@ def test_a_project_can_be_restored_as_a_new_one(server: ServerThread) -> None:  
     assert (missing.status_code, "the newest is 4" in missing.text) == (422, True)
 
 
-def test_restoring_as_a_new_project_does_not_change_the_backup(tmp_path: Path) -> None:  # A5, A6
+def test_restoring_as_a_new_project_does_not_change_the_backup(tmp_path: Path) -> None:  # A3, A6
     kept = tmp_path / "kept"
     aside = tmp_path / "aside"
     with ServerThread(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP) as server:
@@ -193,7 +193,7 @@ def test_restoring_as_a_new_project_does_not_change_the_backup(tmp_path: Path) -
         assert restore(server, project="Plan", name="Again").json()["version"] == 4
 
 
-def test_an_ambiguous_name_in_the_backup_is_rejected(tmp_path: Path) -> None:  # A6
+def test_an_ambiguous_name_in_the_backup_is_rejected(tmp_path: Path) -> None:  # A3
     backup = open_backup(str(tmp_path))
     for id, deleted in (("a", None), ("b", 1), ("c", None)):
         backup.put(index_key(id), encode(BackupIndex(1, id, "Plan", "e", deleted=deleted)))
@@ -203,7 +203,7 @@ def test_an_ambiguous_name_in_the_backup_is_rejected(tmp_path: Path) -> None:  #
     assert find_project(backup, "Plan").id == "a"
 
 
-def test_an_unacknowledged_mutation_is_applied_once_after_a_restore(server: ServerThread) -> None:  # A8
+def test_an_unacknowledged_mutation_is_applied_once_after_a_restore(server: ServerThread) -> None:  # A4
     project = server.project()
     client = write_three_versions(server, project).client
     assert restore(server, project=project, version=3, replace=True).status_code == 200
@@ -219,7 +219,7 @@ def test_an_unacknowledged_mutation_is_applied_once_after_a_restore(server: Serv
     assert set(texts(server, project)) == {"one", "two", "three"}
 
 
-def test_a_writing_program_continues_after_a_restore(server: ServerThread) -> None:  # A8
+def test_a_writing_program_continues_after_a_restore(server: ServerThread) -> None:  # A4
     project = server.project("Programmed")
     with closing(dbapi.connect(f"sharelite://127.0.0.1:{server.port}/Programmed", autocommit=True)) as connection:
         for text in ("one", "two", "three"):
@@ -232,7 +232,7 @@ def test_a_writing_program_continues_after_a_restore(server: ServerThread) -> No
     assert set(texts(server, project)) == {"one", "four"}
 
 
-def test_a_whole_data_directory_is_restored_to_a_point_in_time(tmp_path: Path) -> None:  # A6, A11
+def test_a_whole_data_directory_is_restored_to_a_point_in_time(tmp_path: Path) -> None:  # A3, A5
     kept = tmp_path / "kept"
     with ServerThread(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP, snapshots=SNAPSHOTS) as server:
         one = server.project("One")

@@ -51,7 +51,7 @@ def note(server: ServerThread, project: str, text: str) -> None:
         assert ws.receive()["type"] == "commits"
 
 
-def test_commits_and_snapshots_are_backed_up_automatically(server: ServerThread) -> None:  # A2
+def test_commits_and_snapshots_are_backed_up_automatically(server: ServerThread) -> None:  # A1
     project = server.project("Plan A")
     note(server, project, "one")
     there = wait_for_backup(backup_of(server), project, 2, snapshot=2)
@@ -61,7 +61,7 @@ def test_commits_and_snapshots_are_backed_up_automatically(server: ServerThread)
     assert {"id": project, "name": "Plan A", "version": 2, "snapshot": 2, "problem": None} in status
 
 
-def test_a_database_can_be_assembled_from_backup_files_alone(server: ServerThread, tmp_path: Path) -> None:  # A3
+def test_a_database_can_be_assembled_from_backup_files_alone(server: ServerThread, tmp_path: Path) -> None:  # A10
     project = server.project("Plan B")
     note(server, project, "one")
     wait_for_backup(backup_of(server), project, 2, snapshot=2)
@@ -79,14 +79,14 @@ def test_a_database_can_be_assembled_from_backup_files_alone(server: ServerThrea
         assert database.execute("SELECT id, text FROM note").fetchall() == [("a", "one")]
 
 
-def test_a_deleted_project_stays_in_the_backup_and_is_marked(server: ServerThread) -> None:  # A2
+def test_a_deleted_project_stays_in_the_backup_and_is_marked(server: ServerThread) -> None:  # A1
     project = server.project()
     wait_for_backup(backup_of(server), project, 1)
     assert server.http.delete(f"/v1/projects/{project}").status_code == 204
     wait_for(lambda: (there := backup_index(backup_of(server), project)) and there.deleted)
 
 
-def test_a_short_lived_project_leaves_no_pending_backup(server: ServerThread) -> None:  # A2
+def test_a_short_lived_project_leaves_no_pending_backup(server: ServerThread) -> None:  # A1
     sent = server.project()
     unsent = server.project()
     note(server, sent, "one")
@@ -98,7 +98,7 @@ def test_a_short_lived_project_leaves_no_pending_backup(server: ServerThread) ->
     wait_for(lambda: server.http.get("/readyz").json()["backup"]["waiting"] == 0)
 
 
-def test_missed_deletions_are_searched_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # A2
+def test_missed_deletions_are_searched_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # A1
     monkeypatch.setattr(backup_scheduler, "FIRST_SWEEP_SECONDS", 0.0)
     monkeypatch.setattr(backup_scheduler, "SWEEP_SECONDS", 0.0)
     requests: list[str] = []
@@ -114,7 +114,7 @@ def test_missed_deletions_are_searched_once(tmp_path: Path, monkeypatch: pytest.
     assert requests.count("delete_missed") == 1
 
 
-def test_a_missed_deletion_is_found_after_a_restart(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # A2
+def test_a_missed_deletion_is_found_after_a_restart(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # A1
     monkeypatch.setattr(backup_scheduler, "FIRST_SWEEP_SECONDS", 0.0)
     backup = open_backup(str(tmp_path / "kept"))
     with ServerThread(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=FAST_BACKUP) as server:
@@ -130,7 +130,7 @@ def test_a_missed_deletion_is_found_after_a_restart(tmp_path: Path, monkeypatch:
     assert [(there := backup_index(backup, each)) and there.deleted for each in (stays, "f" * 32)] == [None, None]
 
 
-def test_a_killed_backup_process_is_restarted(server: ServerThread) -> None:  # A4
+def test_a_killed_backup_process_is_restarted(server: ServerThread) -> None:  # A2
     project = server.project()
     wait_for_backup(backup_of(server), project, 1)
     os.kill(server.app.state.backend.services.backup.scheduler.pid, signal.SIGKILL)
@@ -138,7 +138,7 @@ def test_a_killed_backup_process_is_restarted(server: ServerThread) -> None:  # 
     wait_for_backup(backup_of(server), project, 2)
 
 
-def test_an_unusable_backup_is_reported_and_delays_no_write(tmp_path: Path) -> None:  # A4
+def test_an_unusable_backup_is_reported_and_delays_no_write(tmp_path: Path) -> None:  # A2
     place = tmp_path / "kept"
     place.write_text("in the way")
     with ServerThread(tmp_path / "data", backup=str(place), backup_policy=FAST_BACKUP) as server:
@@ -155,7 +155,7 @@ def test_an_unusable_backup_is_reported_and_delays_no_write(tmp_path: Path) -> N
 
 def test_the_rows_of_an_idle_project_are_dropped_and_rebuilt_on_use(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
-) -> None:  # A16
+) -> None:
     caplog.set_level("INFO")
     policy = BackupPolicy(quiet_seconds=0.05, max_lag_seconds=1.0, idle_days=0.0)
     limits = Limits(idle_seconds=0.5)

@@ -1,4 +1,4 @@
-"""Importing a CSV file into a table over HTTP (SPEC J706)."""
+"""Importing a CSV file into a table over HTTP (SPEC J5)."""
 
 from __future__ import annotations
 
@@ -35,14 +35,14 @@ def upload(sql: Sql, content: bytes, **options: str) -> httpx.Response:
     )
 
 
-def test_the_rows_of_a_file_are_one_commit(cities: Sql) -> None:  # J706
+def test_the_rows_of_a_file_are_one_commit(cities: Sql) -> None:  # J5
     version = cities.version()
     answer = upload(cities, "name;area\r\n北京;16.410,5\r\nRoma;1285\r\n;\r\n".encode("gbk"), encoding="gbk")
     assert answer.json() == {"rows": 2, "version": version + 1}
     assert cities.rows("SELECT * FROM city") == [[1, "Oslo", 454], [3, "北京", 16410.5], [4, "Roma", 1285]]
 
 
-def test_a_key_that_exists_is_rejected_with_its_line_or_updated(cities: Sql) -> None:  # J706
+def test_a_key_that_exists_is_rejected_with_its_line_or_updated(cities: Sql) -> None:  # J5
     content = b"id,name\n9,Roma\n1,Kristiania\n"
     assert "line 3" in upload(cities, content).json()["error"]["message"]
     assert cities.rows("SELECT name FROM city") == [["Oslo"]]
@@ -51,12 +51,12 @@ def test_a_key_that_exists_is_rejected_with_its_line_or_updated(cities: Sql) -> 
 
 
 @pytest.mark.parametrize(("encoding", "advice"), [("utf-8", "line 2, /area"), ("zlib", "cannot read the file")])
-def test_a_file_that_cannot_be_read_is_explained(cities: Sql, encoding: str, advice: str) -> None:  # J706
+def test_a_file_that_cannot_be_read_is_explained(cities: Sql, encoding: str, advice: str) -> None:  # J5
     answer = upload(cities, b"area\nlarge\n", encoding=encoding)
     assert error(answer) == (422, "invalid") and advice in answer.json()["error"]["message"]
 
 
-def test_a_repeated_upload_adds_its_rows_once(cities: Sql) -> None:  # J940
+def test_a_repeated_upload_adds_its_rows_once(cities: Sql) -> None:  # J13
     first, second = [upload(cities, b"name\nRoma\n", id="c" * 32) for _ in range(2)]
     other = upload(cities, b"name\nBern\n", id="c" * 32)
 
@@ -65,6 +65,6 @@ def test_a_repeated_upload_adds_its_rows_once(cities: Sql) -> None:  # J940
     assert cities.rows("SELECT name FROM city") == [["Oslo"], ["Roma"]]
 
 
-def test_a_line_with_millions_of_cells_is_rejected_at_its_start(cities: Sql) -> None:  # J706
+def test_a_line_with_millions_of_cells_is_rejected_at_its_start(cities: Sql) -> None:  # J5
     answer = upload(cities, b"name\n" + b"," * 8_000_000)
     assert error(answer) == (422, "invalid") and "line 2: has more than 16,384 cells" in answer.text

@@ -69,7 +69,7 @@ def shell(server: ServerThread, *args: str, script: str = "") -> str:
 
 
 @pytest.mark.parametrize("name", EVIL)
-def test_names_cannot_inject_sql(own: Sql, name: str) -> None:  # Q7, Q17, D11
+def test_names_cannot_inject_sql(own: Sql, name: str) -> None:  # Q6, Q13
     own.run("CREATE TABLE note(id INTEGER PRIMARY KEY, text TEXT)")
     own.run("INSERT INTO note(text) VALUES ('stays')")
     table = quoted(name)
@@ -94,7 +94,7 @@ def test_names_cannot_inject_sql(own: Sql, name: str) -> None:  # Q7, Q17, D11
 
 
 @pytest.mark.parametrize("name", EVIL)
-def test_any_project_name_either_works_or_is_rejected(server: ServerThread, name: str) -> None:  # D18
+def test_any_project_name_either_works_or_is_rejected(server: ServerThread, name: str) -> None:
     name = f"{secrets.token_hex(4)} {name}"
     with sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{Sql(server).project}", timeout=TIMEOUT) as ours:
         if set(name) & set('/\\"*<>?|`'):
@@ -110,7 +110,7 @@ def test_any_project_name_either_works_or_is_rejected(server: ServerThread, name
 
 
 @pytest.mark.parametrize("name", ["..", ".", "", " ", "../../etc", "a" * 300, "a\0b", "a\nb"])
-def test_names_that_look_like_paths_are_rejected(server: ServerThread, name: str) -> None:  # D18
+def test_names_that_look_like_paths_are_rejected(server: ServerThread, name: str) -> None:
     before = server.http.get("/v1/projects").json()
     with sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{Sql(server).project}", timeout=TIMEOUT) as ours:
         with pytest.raises(sharelite.DatabaseError, match="name"):
@@ -121,14 +121,14 @@ def test_names_that_look_like_paths_are_rejected(server: ServerThread, name: str
 
 
 @pytest.mark.parametrize("value", [{"$b": "AP8="}, {"$r": "inf"}])
-def test_invalid_values_are_rejected_and_the_project_keeps_working(sql: Sql, value: Any) -> None:  # Q3, Q4
+def test_invalid_values_are_rejected_and_the_project_keeps_working(sql: Sql, value: Any) -> None:  # Q2, Q3
     answer = sql.post({"sql": "INSERT INTO note(id, any) VALUES ('a', ?)", "params": [value]})
     assert answer.json()["error"]["code"] == "invalid"
     assert answer.json()["error"]["errors"][0]["pointer"] == "/any"
     assert sql.run("INSERT INTO note(id, any) VALUES ('a', 1)")[0]["affected"] == 1
 
 
-def test_self_references_cascade(own: Sql) -> None:  # Q4
+def test_self_references_cascade(own: Sql) -> None:  # Q2
     own.run("CREATE TABLE part(id INTEGER PRIMARY KEY, of INTEGER REFERENCES part(id) ON DELETE CASCADE)")
     own.run({"sql": "INSERT INTO part(id, of) VALUES (?, ?)", "many": [[n, n - 1 or None] for n in range(1, 150)]})
     own.run("INSERT INTO part(id, of) VALUES (500, 500), (501, 502), (502, 501)")
@@ -141,7 +141,7 @@ def test_self_references_cascade(own: Sql) -> None:  # Q4
     assert len(commit["changes"]) == 142 and {change[0] for change in commit["changes"]} == {"d"}
 
 
-def test_unique_values_can_be_swapped(own: Sql) -> None:  # Q4
+def test_unique_values_can_be_swapped(own: Sql) -> None:  # Q2
     own.run("CREATE TABLE seat(id INTEGER PRIMARY KEY, place INTEGER UNIQUE)")
     own.run("INSERT INTO seat VALUES (1, 1), (2, 2), (3, 3)")
     assert own.rejected("UPDATE seat SET place = 3 - place WHERE id < 3")[:2] == (409, "unique")
@@ -171,7 +171,7 @@ def test_a_write_can_be_retried_after_a_full_disk(sql: Sql, monkeypatch: pytest.
     assert sql.rows("SELECT id FROM note") == [["a"]]
 
 
-def test_a_result_that_does_not_fit_on_the_disk_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:  # Q8
+def test_a_result_that_does_not_fit_on_the_disk_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:  # Q7
     def full(*_: object) -> int:
         raise OSError(errno.ENOSPC, "No space left on device")
 
@@ -183,7 +183,7 @@ def test_a_result_that_does_not_fit_on_the_disk_is_an_error(monkeypatch: pytest.
     spool.abandon()
 
 
-def test_a_response_has_columns_types_rows_and_errors_of_each_statement(sql: Sql) -> None:  # Q1, Q2
+def test_a_response_has_columns_types_rows_and_errors_of_each_statement(sql: Sql) -> None:  # Q1
     answer = sql.post(
         {"sql": "INSERT INTO note(id, size, any) VALUES (?, ?, ?) RETURNING *", "params": ["a", 2.5, 2**53 + 1]},
         {"sql": "INSERT INTO note(id) VALUES (:id)", "params": {"id": "b"}},

@@ -85,7 +85,7 @@ def public(kind: type) -> set[str]:
     return {name for name in dir(kind) if not name.startswith("_")}
 
 
-def test_connections_and_cursors_have_the_interface_of_sqlite3(ann: Connection) -> None:  # D9
+def test_connections_and_cursors_have_the_interface_of_sqlite3(ann: Connection) -> None:  # D1
     own_functions = {"backup", "blobopen", "create_aggregate", "create_collation", "create_function", "deserialize"}
     own_functions |= {"create_window_function", "enable_load_extension", "load_extension", "serialize", "iterdump"}
     own_functions |= {
@@ -115,7 +115,7 @@ PROGRAM: list[tuple[str, Any]] = [
 ]  # fmt: skip
 
 
-def test_a_program_gives_the_same_results_as_with_sqlite3(ann: Connection) -> None:  # D9
+def test_a_program_gives_the_same_results_as_with_sqlite3(ann: Connection) -> None:  # D1
     theirs = sqlite3.connect(":memory:")
     theirs.execute("CREATE TABLE note(id TEXT PRIMARY KEY, text TEXT)")
 
@@ -139,12 +139,12 @@ def test_a_program_gives_the_same_results_as_with_sqlite3(ann: Connection) -> No
     "value",
     [None, 0, -1, 2**53, 2**63 - 1, -(2**63), 3.0, 0.1, 1e300, float("inf"), "", "ä\0b", b"", b"\x00\xff", True],
 )
-def test_values_round_trip(ann: Connection, value: Any) -> None:  # D2
+def test_values_round_trip(ann: Connection, value: Any) -> None:  # Q1
     (back,) = ann.execute("SELECT ?", (value,)).fetchone()
     assert back == value and (type(back) is type(value) or value is True)
 
 
-def test_unsupported_values_are_rejected_before_sending(ann: Connection) -> None:  # D2
+def test_unsupported_values_are_rejected_before_sending(ann: Connection) -> None:  # Q1
     for value in (2**63, "\ud800"):
         with pytest.raises(sharelite.DataError):
             ann.execute("SELECT ?", (value,))
@@ -183,7 +183,7 @@ def test_row_values_can_be_read_by_index_and_name(ann: Connection) -> None:  # D
         row["c"]
 
 
-def test_the_first_write_begins_a_transaction_and_with_commits_it(ann: Connection, bob: Connection) -> None:  # D4
+def test_the_first_write_begins_a_transaction_and_with_commits_it(ann: Connection, bob: Connection) -> None:  # D1
     assert ids(ann) == [] and not ann.in_transaction
     with ann:
         ann.execute(INSERT, ("a", "x"))
@@ -195,7 +195,7 @@ def test_the_first_write_begins_a_transaction_and_with_commits_it(ann: Connectio
     assert ids(bob) == ids(ann) == ["a"]
 
 
-def test_autocommit_false_always_has_a_transaction(url: str, bob: Connection) -> None:  # D4
+def test_autocommit_false_always_has_a_transaction(url: str, bob: Connection) -> None:  # D1
     ann = connect(url, autocommit=False)
     assert ids(ann) == [] and ann.in_transaction
     bob.execute(INSERT, ("a", "x"))
@@ -212,7 +212,7 @@ def test_autocommit_false_always_has_a_transaction(url: str, bob: Connection) ->
     ann.close()
 
 
-def test_a_write_after_a_stale_read_is_a_conflict(ann: Connection, bob: Connection) -> None:  # D4, D5
+def test_a_write_after_a_stale_read_is_a_conflict(ann: Connection, bob: Connection) -> None:  # D1
     ann.execute("BEGIN")
     assert ids(ann) == []
     bob.execute(INSERT, ("b", "x"))
@@ -226,7 +226,7 @@ def test_a_write_after_a_stale_read_is_a_conflict(ann: Connection, bob: Connecti
     assert ids(bob) == ["a", "b"]
 
 
-def test_a_read_only_transaction_commits_during_other_writes(ann: Connection, url: str) -> None:  # D4
+def test_a_read_only_transaction_commits_during_other_writes(ann: Connection, url: str) -> None:  # D1
     with closing(connect(url, autocommit=False)) as bob:
         bob.execute(INSERT, ("b", "x"))
         ann.execute("BEGIN")
@@ -237,7 +237,7 @@ def test_a_read_only_transaction_commits_during_other_writes(ann: Connection, ur
 
 
 @pytest.mark.parametrize("sql", ["SELECT count(*) FROM n", "INSERT INTO note(id) SELECT max(i) FROM n"])
-def test_closing_a_connection_interrupts_its_running_statement(url: str, ann: Connection, sql: str) -> None:  # D6
+def test_closing_a_connection_interrupts_its_running_statement(url: str, ann: Connection, sql: str) -> None:
     bob = connect(url, timeout=TIMEOUT, autocommit=True)
     endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) "
     with ThreadPoolExecutor() as threads:
@@ -251,7 +251,7 @@ def test_closing_a_connection_interrupts_its_running_statement(url: str, ann: Co
     assert failover_of(bob).socket is None and ids(ann) == []
 
 
-def test_an_error_names_its_row_and_has_the_right_class(ann: Connection, bob: Connection) -> None:  # D5
+def test_an_error_names_its_row_and_has_the_right_class(ann: Connection, bob: Connection) -> None:  # D1
     with pytest.raises(sharelite.IntegrityError) as long:
         bob.execute(INSERT, ("a", "x" * 21))
     assert (long.value.code, long.value.table, long.value.key, long.value.pointer) == (
@@ -274,7 +274,7 @@ def test_an_error_names_its_row_and_has_the_right_class(ann: Connection, bob: Co
     assert ids(bob) == ["a"]
 
 
-def test_large_integer_keys_stay_integers(server: ServerThread) -> None:  # D2, D5
+def test_large_integer_keys_stay_integers(server: ServerThread) -> None:  # Q1, D1
     name = server.http.post("/v1/projects", json={"name": secrets.token_hex(8)}).json()["id"]
     with closing(connect(f"sharelite://127.0.0.1:{server.port}/{name}", autocommit=True)) as bob:
         bob.execute("CREATE TABLE a(id INTEGER PRIMARY KEY, x TEXT NOT NULL)")
@@ -285,7 +285,7 @@ def test_large_integer_keys_stay_integers(server: ServerThread) -> None:  # D2, 
         assert rejected.value.key == [2**61]
 
 
-def test_executemany_sends_few_messages(ann: Connection, bob: Connection) -> None:  # D7
+def test_executemany_sends_few_messages(ann: Connection, bob: Connection) -> None:  # D1
     before = bob.version
     cursor = bob.executemany(INSERT, ((f"n{place:05}", "x") for place in range(2500)))
     assert (cursor.rowcount, bob.version - before, bob.total_changes) == (2500, 3, 2500)
@@ -297,7 +297,7 @@ def test_executemany_sends_few_messages(ann: Connection, bob: Connection) -> Non
     assert len(ids(bob)) == 2509
 
 
-def test_executemany_names_the_failing_parameter_set(bob: Connection) -> None:  # D7
+def test_executemany_names_the_failing_parameter_set(bob: Connection) -> None:  # D1
     cursor = bob.cursor()
     with pytest.raises(sharelite.IntegrityError) as found:
         cursor.executemany(INSERT, [(f"n{place:05}", "x" * (21 if place == 1500 else 1)) for place in range(2500)])
@@ -309,13 +309,13 @@ def test_executemany_names_the_failing_parameter_set(bob: Connection) -> None:  
         bob.executemany("SELECT ?", [(1,)])
 
 
-def test_a_script_runs_statement_by_statement(ann: Connection, bob: Connection) -> None:  # D9
+def test_a_script_runs_statement_by_statement(ann: Connection, bob: Connection) -> None:  # D1
     ann.executescript("INSERT INTO note(id) VALUES ('a;b'); -- x;\nBEGIN; INSERT INTO note(id) VALUES ('c'); COMMIT; ;")
     assert ids(bob) == ["a;b", "c"]
     assert list(statements("SELECT ';'; -- ;\n ; SELECT 2")) == ["SELECT ';';", " SELECT 2"]
 
 
-def test_a_statement_is_prepared_once_and_kept(url: str) -> None:  # D8
+def test_a_statement_is_prepared_once_and_kept(url: str) -> None:
     with connect(url, cached_statements=2) as ann:
         numbers = [ann._prepare(f"SELECT {n}").number for n in (1, 1, 2, 1, 3, 1, 2)]
         assert numbers == [1, 1, 2, 1, 3, 1, 4]
@@ -324,7 +324,7 @@ def test_a_statement_is_prepared_once_and_kept(url: str) -> None:  # D8
         ann.execute("SELECT 1")
 
 
-def test_many_long_statements_can_be_prepared(ann: Connection) -> None:  # D8
+def test_many_long_statements_can_be_prepared(ann: Connection) -> None:
     for number in range(10):
         assert ann.execute(f"SELECT {number} -- " + "x" * 900_000).fetchall() == [(number,)]
 
@@ -346,7 +346,7 @@ def test_threads_share_a_connection(bob: Connection) -> None:  # D1
     "wrong", ["", "x", "sqlite://a/b", "sharelite://", "sharelite:///p", "sharelite://a", "sharelite://a:b/p",
               "sharelite://a:99999/p", "sharelite://a,,b/p", "sharelite://a/p?ca=x", "sharelites://a/p?x=y"],
 )  # fmt: skip
-def test_an_invalid_url_is_reported_without_its_token(wrong: str) -> None:  # D3
+def test_an_invalid_url_is_reported_without_its_token(wrong: str) -> None:
     with pytest.raises(sharelite.InterfaceError):
         parse(wrong)
     with pytest.raises(sharelite.InterfaceError) as found:
@@ -354,14 +354,14 @@ def test_an_invalid_url_is_reported_without_its_token(wrong: str) -> None:  # D3
     assert "secret" not in str(found.value)
 
 
-def test_a_url_has_hosts_token_and_project() -> None:  # D3
+def test_a_url_has_hosts_token_and_project() -> None:
     read = parse("sharelite://t%2Fk@a:1,[::1]:2,c/Plan%20A")
     assert read == (("a:1", "[::1]:2", "c:8080"), "Plan A", "t/k", False, None)
     assert parse("sharelites://a/p").sql("a:443", "p") == "wss://a:443/v1/projects/p/sql"
     assert parse("sharelites://a/p?ca=%2Fetc/my%20ca.pem").ca == "/etc/my ca.pem"
 
 
-def test_the_driver_finds_a_reachable_host(server: ServerThread) -> None:  # D3
+def test_the_driver_finds_a_reachable_host(server: ServerThread) -> None:  # D2
     name = f"Plan {secrets.token_hex(4)}"
     server.http.post("/v1/projects", json={"name": name, "contract": SCENE})
     with socket.socket() as dead:
@@ -383,7 +383,7 @@ def create_project(server: RunningServer) -> str:
         return f"sharelite://127.0.0.1:{server.port}/plan"
 
 
-def test_a_killed_server_ends_the_transaction_but_not_the_connection(tmp_path: Path) -> None:  # D6
+def test_a_killed_server_ends_the_transaction_but_not_the_connection(tmp_path: Path) -> None:  # D2
     with RunningServer(tmp_path / "data") as server:
         ann = connect(create_project(server), timeout=TIMEOUT)
         ann.execute(INSERT, ("a", "x"))
@@ -406,7 +406,7 @@ def test_a_killed_server_ends_the_transaction_but_not_the_connection(tmp_path: P
         ann.close()
 
 
-def test_reads_and_autocommit_writes_survive_a_restart(tmp_path: Path) -> None:  # D6
+def test_reads_and_autocommit_writes_survive_a_restart(tmp_path: Path) -> None:  # D2
     with RunningServer(tmp_path / "data") as server:
         ann = connect(create_project(server), timeout=TIMEOUT, autocommit=True)
         ann.execute(INSERT, ("a", "x"))
@@ -438,11 +438,11 @@ def test_reads_and_autocommit_writes_survive_a_restart(tmp_path: Path) -> None: 
 @pytest.mark.parametrize(
     "sql", ["BEGIN", " /* x */ begin immediate transaction;", "END", "COMMIT TRANSACTION", "rollback;"]
 )
-def test_transaction_statements_are_understood(sql: str) -> None:  # D4
+def test_transaction_statements_are_understood(sql: str) -> None:  # D1
     assert parse_transaction_command(sql) is not None and parse_transaction_command(sql + " TO x") is None
 
 
-def test_a_write_with_a_lost_response_is_applied_once(ann: Connection, bob: Connection) -> None:  # D6
+def test_a_write_with_a_lost_response_is_applied_once(ann: Connection, bob: Connection) -> None:  # D2
     insert = "INSERT INTO note(id) VALUES (hex(randomblob(8))) RETURNING id"
     bob.execute(insert)
     lose_next_response(bob)
@@ -457,7 +457,7 @@ def test_a_write_with_a_lost_response_is_applied_once(ann: Connection, bob: Conn
     assert len(ids(ann)) == 4
 
 
-def test_ha_statements_create_and_use_projects(ann: Connection, bob: Connection) -> None:  # D18
+def test_ha_statements_create_and_use_projects(ann: Connection, bob: Connection) -> None:
     name = f"other '{secrets.token_hex(4)}"
     ((created,),) = ann.execute("HA CREATE DB ?;", (name,)).fetchall()
     assert len(created) == 32
@@ -474,7 +474,7 @@ def test_ha_statements_create_and_use_projects(ann: Connection, bob: Connection)
     assert ids(bob) == ["home"]
 
 
-def test_ha_use_switches_the_project(ann: Connection, bob: Connection) -> None:  # D18
+def test_ha_use_switches_the_project(ann: Connection, bob: Connection) -> None:
     name = secrets.token_hex(8)
     ann.execute("HA CREATE DB ?", (name,))
     ann.execute("ha use ?", (name,))
@@ -492,14 +492,14 @@ def test_ha_use_switches_the_project(ann: Connection, bob: Connection) -> None: 
         ("HA USE ?; SELECT 1", ("nowhere",), "nowhere"), ("HA SNAPSHOT ? TO ?", ("a", "b"), "syntax"),
     ],
 )  # fmt: skip
-def test_an_invalid_ha_statement_is_reported(ann: Connection, sql: str, parameters: Any, message: str) -> None:  # D18
+def test_an_invalid_ha_statement_is_reported(ann: Connection, sql: str, parameters: Any, message: str) -> None:
     with pytest.raises(sharelite.DatabaseError, match=message):
         ann.execute(sql, parameters)
     ann.rollback()
     assert ids(ann) == []
 
 
-def test_a_prepared_write_retried_at_another_host_is_applied_once(ann: Connection, bob: Connection) -> None:  # D6
+def test_a_prepared_write_retried_at_another_host_is_applied_once(ann: Connection, bob: Connection) -> None:  # D2
     one = socket_of(ann)
     other = socket_of(bob)
     one.prepare("SELECT 1")

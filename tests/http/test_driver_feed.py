@@ -27,7 +27,7 @@ async def next_commits(commits: AsyncGenerator[Commit], count: int) -> list[tupl
     return [summarize(await asyncio.wait_for(anext(commits), TIMEOUT)) for _ in range(count)]
 
 
-def test_a_feed_survives_a_restart(tmp_path: Path) -> None:  # D10
+def test_a_feed_survives_a_restart(tmp_path: Path) -> None:  # D4
     with RunningServer(tmp_path / "data") as server:
         url = create_project(server)
         ann = sharelite.connect(url, timeout=TIMEOUT, autocommit=True)
@@ -51,7 +51,7 @@ def test_a_feed_survives_a_restart(tmp_path: Path) -> None:  # D10
         ann.close()
 
 
-def test_feed_commits_equal_the_log() -> None:  # D10
+def test_feed_commits_equal_the_log() -> None:  # D4
     changes = (Change("i", "note", (2**60,), {"text": "x"}, None), Change("u", "note", (1,), {"size": 1}, {"size": 2}))
     plain = Commit(7, 1, "ann", "merge", changes, MutationId("c" * 32, 1), "tag", (("note", (3,)),))
     types = {"note": {"text": "TEXT", "size": "INTEGER"}}
@@ -65,7 +65,7 @@ def test_feed_commits_equal_the_log() -> None:  # D10
         assert commit_from_json(msgspec.json.decode(encode_commit(commit, types).json), None) == commit
 
 
-def test_a_feed_starts_at_the_current_version_by_default(tmp_path: Path) -> None:  # D10
+def test_a_feed_starts_at_the_current_version_by_default(tmp_path: Path) -> None:  # D4
     with RunningServer(tmp_path / "data") as server:
         url = create_project(server)
         ann = sharelite.connect(url, timeout=TIMEOUT, autocommit=True)

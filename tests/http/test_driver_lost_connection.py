@@ -1,6 +1,6 @@
 """The driver's connection is lost at each step of a transaction, on a single server and on a follower. The transaction
 is applied completely or not at all, the driver reports its outcome, other clients are not blocked, and the connection
-remains usable (SPEC D6, Q12, Q13, Q21)."""
+remains usable (SPEC D2, D3, Q9, Q12, K4)."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def bob(urls: Urls) -> Iterator[Connection]:
 @pytest.mark.parametrize("where", [cut_connection, lose_next_response])
 def test_a_transaction_is_atomic_if_the_connection_is_lost_at_any_step(
     ann: Connection, bob: Connection, step: str, where: Callable[[Connection], None]
-) -> None:  # D6, Q12, Q13, Q21
+) -> None:  # D2, Q9, K4
     name = f"{step}-{where.__name__}"
     outcome = "there"
     try:
@@ -84,7 +84,7 @@ def test_a_transaction_is_atomic_if_the_connection_is_lost_at_any_step(
     assert ann.execute(found, (f"after {name}",)).fetchone() == (1,)
 
 
-def test_a_rejection_whose_answer_was_lost_is_reported_as_such(urls: Urls, bob: Connection) -> None:  # D6
+def test_a_rejection_whose_answer_was_lost_is_reported_as_such(urls: Urls, bob: Connection) -> None:  # D2
     name = secrets.token_hex(4)
     bob.execute(INSERT, (name, "x"))
     lose_next_response(bob)
@@ -95,7 +95,7 @@ def test_a_rejection_whose_answer_was_lost_is_reported_as_such(urls: Urls, bob: 
 
 def test_a_lost_connection_interrupts_its_statement_and_releases_the_lock(
     ann: Connection, bob: Connection
-) -> None:  # Q13, Q21
+) -> None:  # Q12, K4
     ann.begin("immediate")
     endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
     failed: list[BaseException] = []

@@ -1,4 +1,4 @@
-"""The driver over TLS, and with invalid, expired or replaced tokens (SPEC D19, D20)."""
+"""The driver over TLS, and with invalid, expired or replaced tokens (SPEC D5)."""
 
 from __future__ import annotations
 
@@ -134,7 +134,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
         yield serving
 
 
-def test_a_certificate_file_is_enough_for_tls(server: ServerThread, tmp_path: Path) -> None:  # D19
+def test_a_certificate_file_is_enough_for_tls(server: ServerThread, tmp_path: Path) -> None:  # D5
     pem = certificate(tmp_path / "ca file.pem")
     with behind_tls(server.port, pem) as port:
         url = f"sharelites://127.0.0.1:{port}/plan?ca={str(pem).replace(' ', '%20')}"
@@ -151,7 +151,7 @@ def test_a_certificate_file_is_enough_for_tls(server: ServerThread, tmp_path: Pa
         ann.close()
 
 
-def test_the_dialect_takes_the_same_certificate(server: ServerThread, tmp_path: Path) -> None:  # D12, D19
+def test_the_dialect_takes_the_same_certificate(server: ServerThread, tmp_path: Path) -> None:  # D5, D7
     pem = certificate(tmp_path / "ca.pem")
     with behind_tls(server.port, pem) as port:
         engine = sqlalchemy.create_engine(f"sharelites://127.0.0.1:{port}/plan?ca={pem}")
@@ -160,7 +160,7 @@ def test_the_dialect_takes_the_same_certificate(server: ServerThread, tmp_path: 
         engine.dispose()
 
 
-def test_an_untrusted_certificate_is_rejected_at_once(server: ServerThread, tmp_path: Path) -> None:  # D19
+def test_an_untrusted_certificate_is_rejected_at_once(server: ServerThread, tmp_path: Path) -> None:  # D5
     mine = certificate(tmp_path / "mine.pem")
     other = certificate(tmp_path / "other.pem", "127.0.0.9")
     with behind_tls(server.port, mine) as port, behind_tls(server.port, other) as misnamed:
@@ -185,7 +185,7 @@ def test_an_untrusted_certificate_is_rejected_at_once(server: ServerThread, tmp_
         sharelite.connect(f"sharelites://127.0.0.1:1/plan?ca={tmp_path / 'none.pem'}")
 
 
-def test_an_invalid_or_insufficient_token_is_reported_at_once(tmp_path: Path) -> None:  # D20
+def test_an_invalid_or_insufficient_token_is_reported_at_once(tmp_path: Path) -> None:
     path = key_file(tmp_path)
     key = load_keys(path).keys["main"]
     with ServerThread(tmp_path / "data", keys=path) as guarded:
@@ -211,7 +211,7 @@ def test_an_invalid_or_insufficient_token_is_reported_at_once(tmp_path: Path) ->
         reader.close()
 
 
-def test_a_lost_answer_is_not_replaced_by_the_rejection_of_an_expired_token(tmp_path: Path) -> None:  # D6
+def test_a_lost_answer_is_not_replaced_by_the_rejection_of_an_expired_token(tmp_path: Path) -> None:  # D2, D3
     path = key_file(tmp_path)
     owner = issue(load_keys(path).keys["main"], "main", "root", {"*": "owner"}, 600)
     with ServerThread(tmp_path / "data", keys=path, token=owner) as guarded:
@@ -229,7 +229,7 @@ def test_a_lost_answer_is_not_replaced_by_the_rejection_of_an_expired_token(tmp_
         bob.close()
 
 
-def test_an_expired_token_is_renewed_by_the_callback(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # D21
+def test_an_expired_token_is_renewed_by_the_callback(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # D6
     path = key_file(tmp_path)
     key = load_keys(path).keys["main"]
 
@@ -273,7 +273,6 @@ def test_an_expired_token_is_renewed_by_the_callback(tmp_path: Path, monkeypatch
 
 
 def test_after_a_fork_each_process_has_a_connection_of_its_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    # D22
     monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(TIMEOUT, TIMEOUT))
     with ServerThread(tmp_path / "data") as server:
         project = server.http.post("/v1/projects", json={"name": "plan", "contract": SCENE}).json()["id"]

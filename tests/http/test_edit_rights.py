@@ -1,4 +1,4 @@
-"""Partial edit rights: readers who may edit some tables, properties, or their own rows (SPEC P15 to P17)."""
+"""Partial edit rights: readers who may edit some tables, properties, or their own rows (SPEC P6, P7)."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def post_changes(server: ServerThread, project: str, who: str, *changes: Any) ->
 @pytest.mark.parametrize("case", KNOWN["cases"], ids=lambda case: f"{case['user']} {case['changes']}")
 def test_edit_rights_allow_only_the_granted_edits(
     server: ServerThread, plan: str, case: dict[str, Any]
-) -> None:  # P15, P16
+) -> None:  # P6, P7
     answer = post_changes(server, plan, case["user"], *case["changes"])
     if case["outside"] is None:
         assert answer.json() == {"version": 3}
@@ -65,7 +65,7 @@ def test_edit_rights_allow_only_the_granted_edits(
     assert server.http.get(f"/v1/projects/{plan}").json()["version"] == 2
 
 
-def test_edits_by_sql_are_checked_by_their_effect(server: ServerThread) -> None:  # P16
+def test_edits_by_sql_are_checked_by_their_effect(server: ServerThread) -> None:  # P7
     """A trigger writes the row that is being written. SQLite reports this as a deletion and an insertion."""
     created = (
         server.http.post("/v1/projects", json={"name": f"plan {server.new_name()}"}).raise_for_status().json()["id"]
@@ -81,13 +81,13 @@ def test_edits_by_sql_are_checked_by_their_effect(server: ServerThread) -> None:
     assert post_changes(server, created, "tom", ["d", "comment", ["k"]]).status_code == 403
 
 
-def test_a_user_without_edit_rights_can_only_read(server: ServerThread, plan: str) -> None:  # P4, P15
+def test_a_user_without_edit_rights_can_only_read(server: ServerThread, plan: str) -> None:  # P3, P6
     assert post_changes(server, plan, "rita", ROWS[0]).status_code == 404
     other = server.http.post("/v1/projects", json={"name": server.new_name(), "contract": PLAN}).json()["id"]
     assert post_changes(server, other, "eva", ROWS[0]).status_code == 404
 
 
-def test_other_write_requests_require_an_editor(server: ServerThread, plan: str) -> None:  # P15
+def test_other_write_requests_require_an_editor(server: ServerThread, plan: str) -> None:  # P6
     bearer = {"authorization": "Bearer eva"}
     at = f"/v1/projects/{plan}"
     requests = [
@@ -104,7 +104,7 @@ def test_other_write_requests_require_an_editor(server: ServerThread, plan: str)
     )
 
 
-def test_a_websocket_reports_and_enforces_edit_rights(server: ServerThread, plan: str) -> None:  # P15, P17
+def test_a_websocket_reports_and_enforces_edit_rights(server: ServerThread, plan: str) -> None:  # P6
     with server.open(plan, token="eva") as ws:
         assert (ws.welcome["role"], ws.welcome["edits"]) == ("reader", EDITS["eva"])
         for counter, (text, key) in enumerate((("mine", "e"), ("not mine", "k")), 1):
@@ -116,13 +116,13 @@ def test_a_websocket_reports_and_enforces_edit_rights(server: ServerThread, plan
         assert ws.welcome["edits"] == []
 
 
-def test_rights_that_match_nothing_in_the_contract_are_reported() -> None:  # P17
+def test_rights_that_match_nothing_in_the_contract_are_reported() -> None:
     right = ["wall.finish", "wall.finish.color", "comment@author", "comment.marks", "seat@user"]
     wrong = ["coment", "wall.finis", "comment@autor", "comment.text@autor", "comment.marks.y"]
     assert list(unknown_edit_rights([*right, *wrong], Contract.parse(PLAN).tables)) == wrong
 
 
-def test_a_database_download_states_the_edit_rights(server: ServerThread, plan: str) -> None:  # P17
+def test_a_database_download_states_the_edit_rights(server: ServerThread, plan: str) -> None:
     answer = server.http.get(f"/v1/projects/{plan}/db", headers={"authorization": "Bearer eva"})
     assert json.loads(answer.headers["sharelite-rights"]) == {
         "user": "eva",
@@ -132,7 +132,7 @@ def test_a_database_download_states_the_edit_rights(server: ServerThread, plan: 
 
 
 @pytest.mark.parametrize(("who", "status"), [("boss", 200), ("ed", 403), ("kim", 403)])
-def test_writing_without_stored_triggers_requires_an_owner(server: ServerThread, who: str, status: int) -> None:  # M37
+def test_writing_without_stored_triggers_requires_an_owner(server: ServerThread, who: str, status: int) -> None:  # P3
     at = "/v1/projects/" + server.http.post("/v1/projects", json={"name": f"plan {server.new_name()}"}).json()["id"]
     guard = "CREATE TRIGGER kept BEFORE UPDATE ON wall BEGIN SELECT RAISE(ABORT, 'walls stay'); END"
     created = ["CREATE TABLE wall(id TEXT PRIMARY KEY, status TEXT)", "INSERT INTO wall VALUES('w', 'a')", guard]

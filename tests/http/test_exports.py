@@ -1,4 +1,4 @@
-"""Exports: other programs can read them, and importing them again gives the same content (SPEC J12 to J17)."""
+"""Exports: other programs can read them, and importing them again gives the same content (SPEC J8, J9, J11)."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def file(server: ServerThread, project: str, form: str, folder: Path) -> Path:
 
 def test_an_exported_database_has_the_rows_names_and_types_of_the_file(
     server: ServerThread, sample: tuple[Path, str], tmp_path: Path
-) -> None:  # J12
+) -> None:  # J9
     path, project = sample
     out = file(server, project, "db", tmp_path)
     assert content(out) == content(path)
@@ -78,7 +78,7 @@ def test_an_exported_database_has_the_rows_names_and_types_of_the_file(
     assert rows(out, "PRAGMA integrity_check") == [("ok",)] and rows(out, "PRAGMA foreign_key_check") == []
 
 
-def test_an_exported_database_has_no_internal_tables(server: ServerThread, scene: str, tmp_path: Path) -> None:  # J12
+def test_an_exported_database_has_no_internal_tables(server: ServerThread, scene: str, tmp_path: Path) -> None:  # J9
     out = file(server, scene, "db", tmp_path)
     sql = "".join(str(row[0]) for row in rows(out, "SELECT sql FROM sqlite_schema"))
     assert not {word for word in ("_sharelite", "_rowid_", "_full", "STRICT") if word in sql}
@@ -86,7 +86,7 @@ def test_an_exported_database_has_no_internal_tables(server: ServerThread, scene
     assert rows(out, "SELECT id, text, size, done FROM note") == [("a", "first", 12.0, 1), ("b", "", 50.0, 0)]
 
 
-def test_an_exported_database_enforces_references() -> None:  # J12
+def test_an_exported_database_enforces_references() -> None:  # J9
     """Also for lists whose parent has a key that exports omit."""
     listed = {"type": "array", "items": {"type": "object", "properties": {"n": {"type": "integer"}}}}
     one = {"type": "object", "properties": {"list": listed}}
@@ -98,7 +98,7 @@ def test_an_exported_database_enforces_references() -> None:  # J12
         connection.execute("INSERT INTO 'one.list' VALUES(1,'a','b',2)")
 
 
-def test_values_keep_their_type_despite_the_declared_type(server: ServerThread, tmp_path: Path) -> None:  # J12
+def test_values_keep_their_type_despite_the_declared_type(server: ServerThread, tmp_path: Path) -> None:  # J9
     path = create_database(
         tmp_path / "f.db",
         "CREATE TABLE t(id INTEGER PRIMARY KEY, a INTEGER, b VARCHAR(5)); INSERT INTO t VALUES(1,'x','y'),(2,7,'z')",
@@ -113,7 +113,7 @@ def test_values_keep_their_type_despite_the_declared_type(server: ServerThread, 
 
 def test_exported_sql_recreates_the_same_rows(
     server: ServerThread, sample: tuple[Path, str], tmp_path: Path
-) -> None:  # J13
+) -> None:  # J9
     path, project = sample
     text = export_bytes(server.http, project, "sql").decode()
     back = sqlite3.connect(tmp_path / "back.db")
@@ -122,7 +122,7 @@ def test_exported_sql_recreates_the_same_rows(
     assert content(tmp_path / "back.db") == content(path)
 
 
-def test_exported_sql_keeps_values_without_a_literal(server: ServerThread, tmp_path: Path) -> None:  # J13
+def test_exported_sql_keeps_values_without_a_literal(server: ServerThread, tmp_path: Path) -> None:  # J9
     sql = """CREATE TABLE t(id INTEGER PRIMARY KEY, a); INSERT INTO t(a) VALUES('a' || char(0) || 'b'),(1e300),(0.1),
         (-9223372036854775808),(x''),(''),('it''s; "quoted"' || char(10) || 'ü'),(NULL),(1.0)"""
     path = create_database(tmp_path / "f.db", sql)
@@ -136,7 +136,7 @@ def test_exported_sql_keeps_values_without_a_literal(server: ServerThread, tmp_p
 @pytest.mark.parametrize("form", ["db", "sql"])
 def test_an_exported_database_assigns_keys_like_the_project(
     server: ServerThread, tmp_path: Path, form: str
-) -> None:  # J12, J13
+) -> None:  # J9
     """Ids of deleted rows are not reused, defaults are stored, and NULL is rejected where the project rejects it."""
     sql = """CREATE TABLE "it's"(id INTEGER PRIMARY KEY AUTOINCREMENT, price REAL NOT NULL DEFAULT 5, at DATE DEFAULT
         CURRENT_DATE); INSERT INTO "it's"(price) VALUES(1),(2),(3); DELETE FROM "it's" WHERE id>1"""
@@ -156,14 +156,14 @@ def test_an_exported_database_assigns_keys_like_the_project(
             back.execute('INSERT INTO "it\'s"(price) VALUES(NULL)')
 
 
-def test_a_default_of_the_contract_is_one_of_the_exported_table(server: ServerThread, scene: str) -> None:  # J12
+def test_a_default_of_the_contract_is_one_of_the_exported_table(server: ServerThread, scene: str) -> None:  # J9
     with closing(sqlite3.connect(":memory:")) as back:
         back.executescript(export_bytes(server.http, scene, "sql").decode())
         back.execute("INSERT INTO note(id) VALUES('new')")
         assert back.execute("SELECT text, size, done FROM note WHERE id='new'").fetchall() == [("", 12.0, 0)]
 
 
-def test_a_json_export_is_the_tree_of_the_contract(server: ServerThread, scene: str) -> None:  # J14
+def test_a_json_export_is_the_tree_of_the_contract(server: ServerThread, scene: str) -> None:  # J11
     tree = json.loads(export_bytes(server.http, scene, "json"))
     assert tree["scene"] == {"title": "Rome"} and tree["layer"][1] == {"id": "l2", "parent": "l1"}
     assert tree["note"] == [
@@ -175,7 +175,7 @@ def test_a_json_export_is_the_tree_of_the_contract(server: ServerThread, scene: 
 
 def test_csv_of_several_tables_is_a_zip_with_a_file_for_each(
     server: ServerThread, sample: tuple[Path, str]
-) -> None:  # J15
+) -> None:  # J11
     backup = zipfile.ZipFile(io.BytesIO(export_bytes(server.http, sample[1], "csv")))
     assert sorted(backup.namelist()) == [
         "bare.csv",
@@ -189,7 +189,7 @@ def test_csv_of_several_tables_is_a_zip_with_a_file_for_each(
     assert lines == [["id", "name", "parent"], ["-3", "below", "1"], ["1", "ground", ""], ["2", "pipelines", "1"]]
 
 
-def test_csv_of_one_table_is_one_file(server: ServerThread, tmp_path: Path) -> None:  # J15
+def test_csv_of_one_table_is_one_file(server: ServerThread, tmp_path: Path) -> None:  # J11
     table = 'CREATE TABLE "../up"(a TEXT, b BLOB);'
     path = create_database(tmp_path / "f.db", table + """INSERT INTO "../up" VALUES('x,"y"', x'00ff')""")
     project = import_file(server.http, path.read_bytes(), "one table")["project"]
@@ -199,19 +199,19 @@ def test_csv_of_one_table_is_one_file(server: ServerThread, tmp_path: Path) -> N
     assert {name: backup.read(name) for name in backup.namelist()} == {"_up.csv": text}
 
 
-def test_ndjson_has_one_commit_per_line(server: ServerThread, scene: str) -> None:  # J16
+def test_ndjson_has_one_commit_per_line(server: ServerThread, scene: str) -> None:
     lines = [json.loads(line) for line in export_bytes(server.http, scene, "ndjson").splitlines()]
     assert [(line["v"], line["kind"]) for line in lines] == [(1, "schema"), (2, "edit")]
 
 
-def test_an_export_response_has_version_and_file_name(server: ServerThread, scene: str) -> None:  # J17
+def test_an_export_response_has_version_and_file_name(server: ServerThread, scene: str) -> None:  # J8
     for form in FORMATS:
         answer = server.http.get(f"/v1/projects/{scene}/export", params={"format": form})
         assert answer.headers["sharelite-version"] == "2" and "scene-2." in answer.headers["content-disposition"]
     assert server.http.get(f"/v1/projects/{scene}/export?format=xml").status_code == 400
 
 
-def test_an_aborted_export_leaves_no_files(server: ServerThread, scene: str) -> None:  # J17
+def test_an_aborted_export_leaves_no_files(server: ServerThread, scene: str) -> None:  # J8
     folder: Path = server.app.settings.data / "exports"
     with server.http.stream("GET", f"/v1/projects/{scene}/export"):
         pass
@@ -222,7 +222,7 @@ def test_an_aborted_export_leaves_no_files(server: ServerThread, scene: str) -> 
     assert list(folder.iterdir()) == []
 
 
-def test_stalled_downloads_do_not_delay_other_exports(server: ServerThread, scene: str) -> None:  # J17
+def test_stalled_downloads_do_not_delay_other_exports(server: ServerThread, scene: str) -> None:  # J8
     large = server.http.post("/v1/projects", json={"name": "large", "contract": NOTES}).json()["id"]
     for number in range(12):
         row = ["i", "note", [str(number)], {"text": "x" * (1 << 20)}]
@@ -233,7 +233,7 @@ def test_stalled_downloads_do_not_delay_other_exports(server: ServerThread, scen
         assert export_bytes(server.http, scene, "csv")
 
 
-def test_values_that_exceed_the_limit_of_a_message_are_exported(server: ServerThread) -> None:  # Q303
+def test_values_that_exceed_the_limit_of_a_message_are_exported(server: ServerThread) -> None:
     text = "x" * (MAX_ANSWER_BYTES + 1)
     project = server.project()
     change = {"changes": [["i", "note", ["a"], {"text": text}]]}
@@ -244,7 +244,7 @@ def test_values_that_exceed_the_limit_of_a_message_are_exported(server: ServerTh
 
 def test_the_sqlite3_command_reads_exported_sql(
     server: ServerThread, sample: tuple[Path, str], tmp_path: Path
-) -> None:  # J13
+) -> None:  # J9
     """With the `sqlite3` command, or with Python's module where it is not installed."""
     path, project = sample
     script = "import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript(sys.stdin.read())"

@@ -35,7 +35,7 @@ def fork(server: ServerThread, plan: HttpProject, **origin: Any) -> HttpProject:
     return HttpProject.existing(server, created.json()["id"])
 
 
-def test_a_fork_starts_with_a_whole_version_and_is_independent(server: ServerThread) -> None:  # H13
+def test_a_fork_starts_with_a_whole_version_and_is_independent(server: ServerThread) -> None:  # H8
     plan = HttpProject(server)
     first = plan.do(["i", "note", ["a"], {"text": "one", "size": 2.5}], ["u", "scene", [1], {"title": "then"}])
     plan.do(["u", "note", ["a"], {"text": "two"}])
@@ -54,7 +54,7 @@ def test_a_fork_starts_with_a_whole_version_and_is_independent(server: ServerThr
 
 def test_a_fork_survives_the_deletion_of_its_origin(
     server: ServerThread, monkeypatch: pytest.MonkeyPatch
-) -> None:  # H14
+) -> None:  # H8
     plan = HttpProject(server)
     plan.do(*[["i", "note", [str(i)], {"text": str(i)}] for i in range(3000)])
     kept = fork(server, plan)
@@ -68,7 +68,7 @@ def test_a_fork_survives_the_deletion_of_its_origin(
         assert each.http.get(f"{each.at}/db").status_code == 200
 
 
-def test_an_unopened_fork_uses_no_disk_space(server: ServerThread) -> None:  # H15
+def test_an_unopened_fork_uses_no_disk_space(server: ServerThread) -> None:
     plan = HttpProject(server)
     for start in range(0, 20_000, 5000):
         plan.do(
@@ -88,7 +88,7 @@ def disk_usage(folder: Path) -> int:
     return sum(path.stat().st_size for path in folder.rglob("*") if path.is_file())
 
 
-def test_a_fork_can_be_backed_up_restored_and_verified(tmp_path: Path) -> None:  # H14
+def test_a_fork_can_be_backed_up_restored_and_verified(tmp_path: Path) -> None:  # H8
     data = tmp_path / "data"
     kept = str(tmp_path / "kept")
     with ServerThread(data, backup=kept, backup_policy=BackupPolicy(quiet_seconds=0.05, max_lag_seconds=1.0)) as server:
@@ -108,7 +108,7 @@ def test_a_fork_can_be_backed_up_restored_and_verified(tmp_path: Path) -> None: 
     assert Verifier(data, lambda what, steps: None).run(replay=True) == []
 
 
-def test_forking_requires_read_access_and_the_right_to_create_projects(tmp_path: Path) -> None:  # H13
+def test_forking_requires_read_access_and_the_right_to_create_projects(tmp_path: Path) -> None:  # H8
     grants: dict[str, tuple[tuple[str, Role], ...]] = {
         "ann": (("*", "owner"),),
         "ben": (("mine-*", "owner"), ("shown", "reader")),

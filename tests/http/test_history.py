@@ -25,7 +25,7 @@ def plan(server: ServerThread) -> HttpProject:
     return HttpProject(server)
 
 
-def test_a_named_version_is_created_listed_renamed_and_deleted(plan: HttpProject) -> None:  # H1
+def test_a_named_version_is_created_listed_renamed_and_deleted(plan: HttpProject) -> None:  # H2
     first = plan.do(["i", "note", ["a"], {"text": "one"}])
     plan.do(["u", "note", ["a"], {"text": "two"}])
     created = plan.http.post(f"{plan.at}/versions", json={"name": "first", "version": first})
@@ -39,7 +39,7 @@ def test_a_named_version_is_created_listed_renamed_and_deleted(plan: HttpProject
     assert error(plan.http.delete(address)) == (404, "not_found")
 
 
-def test_version_names_follow_the_rules_for_names(plan: HttpProject) -> None:  # H2
+def test_version_names_follow_the_rules_for_names(plan: HttpProject) -> None:  # L13
     def named(name: str, **more: Any) -> Any:
         return plan.http.post(f"{plan.at}/versions", json={"name": name, **more})
 
@@ -50,7 +50,7 @@ def test_version_names_follow_the_rules_for_names(plan: HttpProject) -> None:  #
     assert named("Plan", version=1).json() == named("Plan", version=1).json(), "a repeated request has the same result"
 
 
-def test_a_rollback_is_a_commit_of_the_differences(plan: HttpProject) -> None:  # H3
+def test_a_rollback_is_a_commit_of_the_differences(plan: HttpProject) -> None:  # H5
     plan.do(["i", "layer", ["l"], {"title": "base"}], ["i", "note", ["a"], {"text": "one", "size": 5, "layer": "l"}])
     target = plan.do(["i", "note", ["b"], {"text": "stays"}])
     before = plan.rows("SELECT * FROM note ORDER BY id")
@@ -74,7 +74,7 @@ def test_a_rollback_is_a_commit_of_the_differences(plan: HttpProject) -> None:  
     ]  # fmt: skip
 
 
-def test_a_rollback_writes_only_the_properties_that_differ_and_can_be_rolled_back(plan: HttpProject) -> None:  # H3, H4
+def test_a_rollback_writes_only_the_properties_that_differ_and_can_be_rolled_back(plan: HttpProject) -> None:  # H5
     first = plan.do(["i", "note", ["a"], {"text": "one", "size": 5}])
     second = plan.do(["u", "note", ["a"], {"text": "two"}])
     third = plan.rollback(first)
@@ -85,7 +85,7 @@ def test_a_rollback_writes_only_the_properties_that_differ_and_can_be_rolled_bac
     assert plan.rollback(second)["changed"] is False, "there are no differences"
 
 
-def test_a_dry_run_lists_the_changes(plan: HttpProject) -> None:  # H5
+def test_a_dry_run_lists_the_changes(plan: HttpProject) -> None:  # H7
     first = plan.do(["i", "note", ["a"], {"text": "one"}])
     plan.http.post(f"{plan.at}/versions", json={"name": "good"})
     second = plan.do(["u", "note", ["a"], {"text": "two"}])
@@ -95,7 +95,7 @@ def test_a_dry_run_lists_the_changes(plan: HttpProject) -> None:  # H5
     assert plan.rows() == [["a", "two", None]]
 
 
-def test_the_same_rollback_sent_again_has_one_effect(plan: HttpProject) -> None:  # H4
+def test_the_same_rollback_sent_again_has_one_effect(plan: HttpProject) -> None:  # H5
     first = plan.do(["i", "note", ["a"], {"text": "one"}])
     plan.do(["u", "note", ["a"], {"text": "two"}])
     id = ["c" * 32, 1]
@@ -110,7 +110,7 @@ def test_the_same_rollback_sent_again_has_one_effect(plan: HttpProject) -> None:
 @pytest.mark.parametrize("since", ["renamed", "given to another version", "forgotten"])
 def test_a_repeated_rollback_to_a_deleted_version_name_returns_its_first_result(
     plan: HttpProject, since: str
-) -> None:  # H4
+) -> None:  # H5
     plan.do(["i", "note", ["a"], {"text": "one"}])
     named_version = location(plan.http.post(f"{plan.at}/versions", json={"name": "good"}))
     plan.do(["u", "note", ["a"], {"text": "two"}])
@@ -129,7 +129,7 @@ def test_a_repeated_rollback_to_a_deleted_version_name_returns_its_first_result(
     assert plan.rollback("good", id=["c" * 32, 2]) == {**none, "restored": none["version"]}
 
 
-def test_a_rollback_swaps_unique_values_back(plan: HttpProject) -> None:  # H3
+def test_a_rollback_swaps_unique_values_back(plan: HttpProject) -> None:  # H5
     first = plan.do(["i", "layer", ["a"], {"title": "x"}], ["i", "layer", ["b"], {"title": "y"}])
     plan.do(["u", "layer", ["a"], {"title": "y"}], ["u", "layer", ["b"], {"title": "x"}])
     plan.rollback(first)
@@ -145,7 +145,7 @@ def _notes(**text: Any) -> dict[str, Any]:
     }
 
 
-def test_a_rollback_omits_invalid_values_only_on_request(server: ServerThread) -> None:  # H9
+def test_a_rollback_omits_invalid_values_only_on_request(server: ServerThread) -> None:  # H6
     plan = HttpProject(server, _notes())
     plan.do(["i", "note", ["a"], {"text": "too long"}], ["i", "note", ["b"], {"text": "b"}])
     first = plan.do(["i", "note", ["c"], {"text": "on a", "of": "a"}])
@@ -161,7 +161,7 @@ def test_a_rollback_omits_invalid_values_only_on_request(server: ServerThread) -
 
 def test_a_rollback_across_a_table_rewrite_is_rejected_or_partial(
     server: ServerThread,
-) -> None:  # H9
+) -> None:  # H6
     plan = HttpProject(server, _notes())
     first = plan.do(["i", "note", ["a"], {"text": "one"}], ["i", "note", ["b"], {"text": "b", "of": "a"}])
     plan.do(["u", "note", ["a"], {"text": "two"}], ["d", "note", ["b"]], ["i", "note", ["c"], {}])
@@ -179,7 +179,7 @@ def test_a_rollback_across_a_table_rewrite_is_rejected_or_partial(
     assert plan.rows("SELECT id, text, of FROM note ORDER BY id") == [["a", "one", None], ["b", "b", "a"]]
 
 
-def test_history_follows_renamed_and_converted_properties(server: ServerThread) -> None:  # H6, H9, C300
+def test_history_follows_renamed_and_converted_properties(server: ServerThread) -> None:  # H4, H6, C11
     plan = HttpProject(server, _notes())
     first = plan.do(["i", "note", ["a"], {"text": "1"}], ["i", "note", ["b"], {"text": "b", "of": "a"}])
     renamed = json.loads(json.dumps(_notes()).replace('"note"', '"memo"'))
@@ -201,7 +201,7 @@ def test_history_follows_renamed_and_converted_properties(server: ServerThread) 
     assert plan.rows("SELECT id, CAST(size AS INTEGER), of FROM memo ORDER BY id") == [["a", 1, None], ["b", 2, "a"]]
 
 
-def test_a_version_diff_has_old_and_new_values_user_and_time(plan: HttpProject) -> None:  # H6
+def test_a_version_diff_has_old_and_new_values_user_and_time(plan: HttpProject) -> None:  # H4
     first = plan.do(["i", "note", ["a"], {"text": "one", "size": 5}], ["i", "note", ["b"], {}])
     second = plan.do(["u", "note", ["a"], {"text": "two", "size": 6}])
     third = plan.do(["u", "note", ["a"], {"size": 5}], ["d", "note", ["b"]], ["i", "note", ["c"], {}])
@@ -217,7 +217,7 @@ def test_a_version_diff_has_old_and_new_values_user_and_time(plan: HttpProject) 
     assert len(plan.get("diff", **{"from": first, "to": third, "after": back["next"]})["rows"]) == 2
 
 
-def test_row_history_names_the_last_editor_of_each_property(plan: HttpProject) -> None:  # H7
+def test_row_history_names_the_last_editor_of_each_property(plan: HttpProject) -> None:  # H3
     first = plan.do(["i", "note", ["a"], {"text": "one", "size": 5}])
     second = plan.do(["u", "note", ["a"], {"text": "two"}], ["i", "note", ["b"], {"text": "two"}])
     third = plan.do(["u", "note", ["a"], {"size": 6}])
@@ -232,7 +232,7 @@ def test_row_history_names_the_last_editor_of_each_property(plan: HttpProject) -
 
 def test_the_command_line_covers_named_versions_diffs_forks_and_restores(
     server: ServerThread, plan: HttpProject
-) -> None:  # H17
+) -> None:
     def cli(*args: str) -> str:
         done = CliRunner().invoke(sharelite, [*args], env={"SHARELITE_URL": server.url, "COLUMNS": "200"})
         assert done.exit_code == 0, (args, done.output, done.exception)
@@ -254,7 +254,7 @@ def test_the_command_line_covers_named_versions_diffs_forks_and_restores(
     cli("history", "remove-name", plan.id, "better")
 
 
-def test_history_is_listed_newest_first(plan: HttpProject) -> None:  # H7
+def test_history_is_listed_newest_first(plan: HttpProject) -> None:  # H3
     plan.do(["i", "note", ["a"], {}], ["i", "note", ["b"], {}], tag="two notes")
     plan.rollback(1)
     first = plan.get("history", limit=2)

@@ -75,7 +75,7 @@ async def _send_two_requests() -> None:
     ],
     ids=["part of a body", "pipelined requests", "part of a frame", "unread response"],
 )
-def test_buffers_beyond_the_total_cost_a_connection(data: bytes, monkeypatch: pytest.MonkeyPatch) -> None:  # W940
+def test_buffers_beyond_the_total_cost_a_connection(data: bytes, monkeypatch: pytest.MonkeyPatch) -> None:  # W10
     monkeypatch.setattr("sharelite.cli.http_server.MAX_BUFFERED_BYTES", 300_000)
     asyncio.run(asyncio.wait_for(_send_until_disconnected(data), 30))
 

@@ -1,4 +1,4 @@
-"""`sharelite import`, `export` and `contract infer` on a real server (SPEC J18)."""
+"""`sharelite import`, `export` and `contract infer` on a real server (SPEC J)."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def run_ok(server: ServerThread, *arguments: str) -> str:
     return result.stdout
 
 
-def test_import_and_export_keep_the_content(server: ServerThread, sample: Path, tmp_path: Path) -> None:  # J18
+def test_import_and_export_keep_the_content(server: ServerThread, sample: Path, tmp_path: Path) -> None:  # J11
     result = run(server, "import", str(sample), "--name", "round")
     assert result.exit_code == 0, result.exception
     assert result.stderr.startswith("round: 6 tables, 15 rows") and "view names" in result.stderr
@@ -51,7 +51,7 @@ def test_import_and_export_keep_the_content(server: ServerThread, sample: Path, 
     assert content(out) == content(sample) and not list(tmp_path.glob("*.part"))
 
 
-def test_sql_import_and_export_keep_line_breaks(server: ServerThread, tmp_path: Path) -> None:  # J18, J261
+def test_sql_import_and_export_keep_line_breaks(server: ServerThread, tmp_path: Path) -> None:  # J10, J11
     text = tmp_path / "breaks.sql"
     again = tmp_path / "again.db"
     text.write_bytes(b"CREATE TABLE t(a TEXT);\r\nINSERT INTO t VALUES ('x\r\ny\rz');\r\n")
@@ -60,7 +60,7 @@ def test_sql_import_and_export_keep_line_breaks(server: ServerThread, tmp_path: 
     assert sqlite3.connect(again).execute("SELECT a FROM t").fetchall() == [("x\r\ny\rz",)]
 
 
-def test_csv_can_have_another_encoding(server: ServerThread, tmp_path: Path) -> None:  # J24
+def test_csv_can_have_another_encoding(server: ServerThread, tmp_path: Path) -> None:  # J5
     server.http.post("/v1/projects", json={"name": "words", "contract": NOTES}).raise_for_status()
     file = tmp_path / "rows.csv"
     fill = ("import", str(tmp_path / "rows.csv"), "--into", "words", "--table", "note")
@@ -75,7 +75,7 @@ def test_csv_can_have_another_encoding(server: ServerThread, tmp_path: Path) -> 
     assert run(server, *fill, "--encoding", "excel").exit_code == 2
 
 
-def test_imported_rows_are_numbered_and_exported_for_excel(server: ServerThread, tmp_path: Path) -> None:  # J702, J704
+def test_imported_rows_are_numbered_and_exported_for_excel(server: ServerThread, tmp_path: Path) -> None:  # J12
     server.http.post("/v1/projects", json={"name": "sheet"}).raise_for_status()
     run_ok(server, "sql", "sheet", "-c", "CREATE TABLE t(id INTEGER PRIMARY KEY AUTOINCREMENT, a TEXT, b INT)")
     run_ok(server, "sql", "sheet", "-c", "INSERT INTO t(id) VALUES (5); DELETE FROM t")
@@ -85,7 +85,7 @@ def test_imported_rows_are_numbered_and_exported_for_excel(server: ServerThread,
     assert (tmp_path / "out.csv").read_bytes() == "\ufeffid,a,b\r\n6,'=1+1,-2000\r\n".encode()
 
 
-def test_checking_a_long_document_shows_progress(server: ServerThread, tmp_path: Path) -> None:  # J18
+def test_checking_a_long_document_shows_progress(server: ServerThread, tmp_path: Path) -> None:
     server.http.post("/v1/projects", json={"name": "long", "contract": NOTES}).raise_for_status()
     file = tmp_path / "long.ndjson"
     file.write_text("".join(f'{{"id": "n{number}", "text": "{"x" * 200}"}}\n' for number in range(30_000)))
@@ -95,7 +95,7 @@ def test_checking_a_long_document_shows_progress(server: ServerThread, tmp_path:
         terminal.until("30,000 rows, version")
 
 
-def test_a_terminal_shows_a_progress_bar(server: ServerThread, sample: Path, tmp_path: Path) -> None:  # J18
+def test_a_terminal_shows_a_progress_bar(server: ServerThread, sample: Path, tmp_path: Path) -> None:
     at = {"SHARELITE_URL": server.url}
     with at_terminal("import", str(sample), "--name", "watched", environment=at) as terminal:
         terminal.until(r"(reading|uploading|checking|copying) .*/\d")
@@ -105,7 +105,7 @@ def test_a_terminal_shows_a_progress_bar(server: ServerThread, sample: Path, tmp
         terminal.until("out.db")
 
 
-def test_omitted_parts_are_listed_by_reason(server: ServerThread, tmp_path: Path) -> None:  # J18
+def test_omitted_parts_are_listed_by_reason(server: ServerThread, tmp_path: Path) -> None:  # J2
     views = "".join(f"CREATE VIEW v{n} AS SELECT 1;" for n in range(7))
     result = run(
         server, "import", str(create_database(tmp_path / "views.db", f"CREATE TABLE t(a INTEGER PRIMARY KEY);{views}"))
@@ -114,7 +114,7 @@ def test_omitted_parts_are_listed_by_reason(server: ServerThread, tmp_path: Path
     assert "  view v0, v1, v2, v3, v4 and 2 more: views are not" in result.stderr
 
 
-def test_the_export_format_follows_the_file_name(server: ServerThread, sample: Path, tmp_path: Path) -> None:  # J18
+def test_the_export_format_follows_the_file_name(server: ServerThread, sample: Path, tmp_path: Path) -> None:
     run_ok(server, "import", str(sample), "--name", "forms")
     for name, start in (("a.sql", b"PRAGMA"), ("a.json", b"{"), ("a.zip", b"PK"), ("a.ndjson", b'{"v":1')):
         run_ok(server, "export", "forms", "-o", str(tmp_path / name))
@@ -124,14 +124,14 @@ def test_the_export_format_follows_the_file_name(server: ServerThread, sample: P
     assert not (tmp_path / "a.csv").exists()
 
 
-def test_an_interrupted_upload_resumes(server: ServerThread, sample: Path) -> None:  # J18
+def test_an_interrupted_upload_resumes(server: ServerThread, sample: Path) -> None:  # J4
     upload = server.http.post("/v1/imports", json={"name": "again", "size": sample.stat().st_size}).json()
     send(server.http, upload["id"], sample.read_bytes()[:8000])
     run_ok(server, "import", str(sample), "--name", "again")
     assert server.http.get(f"/v1/imports/{upload['id']}").json()["state"] == "ready"
 
 
-def test_an_import_includes_the_write_ahead_log(server: ServerThread, tmp_path: Path) -> None:  # J18
+def test_an_import_includes_the_write_ahead_log(server: ServerThread, tmp_path: Path) -> None:
     path = tmp_path / "live.db"
     writer = sqlite3.connect(path, isolation_level=None)
     writer.execute("PRAGMA journal_mode=WAL").fetchall()
@@ -143,7 +143,7 @@ def test_an_import_includes_the_write_ahead_log(server: ServerThread, tmp_path: 
     assert rows(tmp_path / "out.db", "SELECT a FROM t") == [("in the log",)]
 
 
-def test_a_table_can_be_imported_again_with_replace(server: ServerThread, tmp_path: Path) -> None:  # J11, J18
+def test_a_table_can_be_imported_again_with_replace(server: ServerThread, tmp_path: Path) -> None:  # J7
     project = server.http.post("/v1/projects", json={"name": "filled", "contract": NOTES}).json()["id"]
     file = tmp_path / "notes.csv"
     file.write_text("id,text\n" + "".join(f"n{number},text {number}\n" for number in range(2500)))
@@ -232,7 +232,7 @@ def without_ids(value: Any) -> Any:
 )
 def test_replace_sets_only_the_properties_in_the_document(
     server: ServerThread, tmp_path: Path, named: dict[str, Any], changed: dict[str, Any]
-) -> None:  # J25
+) -> None:  # J7
     name = server.new_name()
     other = {**TASK, "id": "b"}
     server.http.post("/v1/projects", json={"name": name, "contract": PLAN}).raise_for_status()
@@ -245,7 +245,7 @@ def test_replace_sets_only_the_properties_in_the_document(
     assert found == [expected, other]
 
 
-def test_replace_updates_singletons(server: ServerThread, tmp_path: Path) -> None:  # J25
+def test_replace_updates_singletons(server: ServerThread, tmp_path: Path) -> None:  # J7
     server.http.post("/v1/projects", json={"name": "view", "contract": PLAN}).raise_for_status()
     recent = [{"path": "a"}]
     for view in ({"dark": True, "zoom": 3, "recent": recent}, {"dark": False, "recent": recent}):
@@ -258,7 +258,7 @@ def test_replace_updates_singletons(server: ServerThread, tmp_path: Path) -> Non
 
 def test_replace_shortens_many_lists_in_several_mutations(
     server: ServerThread, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:  # J25
+) -> None:  # J7
     server.http.post("/v1/projects", json={"name": "short", "contract": PLAN}).raise_for_status()
     fill = ("import", str(tmp_path / "rows.json"), "--into", "short", "--table", "task", "--replace")
     for tags in ([{"name": "x"}] * 9, []):
@@ -268,7 +268,7 @@ def test_replace_shortens_many_lists_in_several_mutations(
         monkeypatch.setattr(wire_format, "MAX_OPERATIONS", 40)
 
 
-def test_empty_csv_fields_become_null_after_replace(server: ServerThread, tmp_path: Path) -> None:  # J25
+def test_empty_csv_fields_become_null_after_replace(server: ServerThread, tmp_path: Path) -> None:  # J7
     server.http.post("/v1/projects", json={"name": "cells", "contract": PLAN}).raise_for_status()
     for text in ("id,title,note,done\na,A,n,yes\n", "id,title,note\na,B,\n"):
         (tmp_path / "rows.csv").write_text(text)
@@ -281,7 +281,7 @@ def test_empty_csv_fields_become_null_after_replace(server: ServerThread, tmp_pa
     assert "line 3, /title: 'title' is required" in str(run(server, *fill).exception)
 
 
-def test_an_invalid_document_sends_nothing(server: ServerThread, tmp_path: Path) -> None:  # J11
+def test_an_invalid_document_sends_nothing(server: ServerThread, tmp_path: Path) -> None:  # J5
     server.http.post("/v1/projects", json={"name": "strict", "contract": NOTES}).raise_for_status()
     file = tmp_path / "notes.ndjson"
     file.write_text('{"id":"a"}\n{"id":"b","text":3}\n')
@@ -290,7 +290,7 @@ def test_an_invalid_document_sends_nothing(server: ServerThread, tmp_path: Path)
     assert server.http.get("/v1/projects?name=strict").json()["projects"][0]["version"] == 1
 
 
-def test_a_json_export_fills_another_project_of_the_contract(server: ServerThread, tmp_path: Path) -> None:  # J14, J18
+def test_a_json_export_fills_another_project_of_the_contract(server: ServerThread, tmp_path: Path) -> None:  # J11
     for name in ("from", "to"):
         server.http.post("/v1/projects", json={"name": name, "contract": NOTES}).raise_for_status()
     (tmp_path / "rows.json").write_text(json.dumps([{"id": "a", "text": "ü"}, {"id": "b"}]))
@@ -301,14 +301,14 @@ def test_a_json_export_fills_another_project_of_the_contract(server: ServerThrea
     assert (tmp_path / "to.json").read_bytes() == (tmp_path / "from.json").read_bytes()
 
 
-def test_a_contract_is_inferred_and_can_be_used(server: ServerThread, sample: Path, tmp_path: Path) -> None:  # J18
+def test_a_contract_is_inferred_and_can_be_used(server: ServerThread, sample: Path, tmp_path: Path) -> None:  # J1
     target = tmp_path / "sample.schema.json"
     result = run(server, "contract", "infer", str(sample), "-o", str(target))
     assert result.exit_code == 0 and "trigger loud" in result.stderr
     assert set(Contract.parse(load(target)).tables) == {"layer", "shape-v2", "pair", "bare", "money_full_", "broken"}
 
 
-def test_unsupported_files_are_reported(server: ServerThread, sample: Path, tmp_path: Path) -> None:  # J18
+def test_unsupported_files_are_reported(server: ServerThread, sample: Path, tmp_path: Path) -> None:
     (tmp_path / "x.pdf").write_text("hello")
     broken = tmp_path / "broken.db"
     broken.write_bytes(sample.read_bytes()[:5000])

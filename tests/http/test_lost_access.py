@@ -41,7 +41,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
 )
 def test_a_request_has_no_effect_if_its_user_lost_access_meanwhile(
     server: ServerThread, method: str, path: str, body: dict[str, Any]
-) -> None:  # P360
+) -> None:  # P9
     project = server.project(f"team-{server.new_name()}")
     status, before = send_and_lose_access(server, project, method, path, body)
     assert status == 404
@@ -49,7 +49,7 @@ def test_a_request_has_no_effect_if_its_user_lost_access_meanwhile(
     assert server.http.get(f"/v1/projects/{project}/versions").json() == {"versions": []}
 
 
-def test_a_transaction_is_not_committed_if_its_user_lost_access_meanwhile(server: ServerThread) -> None:  # P360
+def test_a_transaction_is_not_committed_if_its_user_lost_access_meanwhile(server: ServerThread) -> None:  # P9
     project = server.project(f"team-{server.new_name()}")
     eve = {"authorization": "Bearer eve"}
     transaction = server.http.post(
@@ -79,13 +79,13 @@ def send_and_lose_access(
         return connection.getresponse().status, renamed
 
 
-def test_requests_that_name_no_project_are_limited_too(tmp_path: Path) -> None:  # W281
+def test_requests_that_name_no_project_are_limited_too(tmp_path: Path) -> None:  # W9
     with ServerThread(tmp_path / "data", limits=Limits(requests=1, requests_burst=20)) as server:
         answers = [server.http.get("/v1/contracts").status_code for _ in range(40)]
     assert (answers[0], answers[-1]) == (200, 429)
 
 
-def test_a_long_list_of_projects_counts_as_several_requests(tmp_path: Path) -> None:  # W281
+def test_a_long_list_of_projects_counts_as_several_requests(tmp_path: Path) -> None:  # W9
     with ServerThread(tmp_path / "data", limits=Limits(requests=1, requests_burst=70)) as server:
         for _ in range(40):
             server.project()

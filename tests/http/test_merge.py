@@ -1,4 +1,4 @@
-"""Merging the changes of one project into another one that started with the same rows (SPEC H21 to H24)."""
+"""Merging the changes of one project into another one that started with the same rows (SPEC H9, H10, H12)."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def merge(here: HttpProject, there: HttpProject, **more: Any) -> Any:
     return answer.json()
 
 
-def test_a_merge_is_one_commit_of_the_changes_in_the_fork(server: ServerThread, plan: HttpProject) -> None:  # H21
+def test_a_merge_is_one_commit_of_the_changes_in_the_fork(server: ServerThread, plan: HttpProject) -> None:  # H9
     other = fork(server, plan)
     other.do(["u", "note", ["a"], {"text": "there"}], ["i", "note", ["d"], {"text": "new"}], ["d", "note", ["c"]])
     plan.do(["u", "note", ["a"], {"size": 7}], ["u", "note", ["b"], {"text": "here"}])
@@ -65,7 +65,7 @@ def test_a_merge_is_one_commit_of_the_changes_in_the_fork(server: ServerThread, 
     assert plan.get("history", limit=1)["commits"][0]["source"] == result["source"]
 
 
-def test_a_conflict_changes_nothing(server: ServerThread, plan: HttpProject) -> None:  # H22
+def test_a_conflict_changes_nothing(server: ServerThread, plan: HttpProject) -> None:  # H10
     other = fork(server, plan)
     other.do(
         ["u", "note", ["a"], {"text": "there", "size": 5}], ["d", "note", ["b"]], ["u", "note", ["c"], {"size": 2}]
@@ -92,7 +92,7 @@ def test_a_conflict_changes_nothing(server: ServerThread, plan: HttpProject) -> 
 )
 def test_a_merge_can_prefer_either_side(
     server: ServerThread, plan: HttpProject, prefer: str, rows: list[Any]
-) -> None:  # H22
+) -> None:  # H10
     other = fork(server, plan)
     other.do(
         ["u", "note", ["a"], {"text": "there", "size": 5}], ["d", "note", ["b"]], ["u", "note", ["c"], {"size": 2}]
@@ -102,7 +102,7 @@ def test_a_merge_can_prefer_either_side(
     assert plan.rows(ROWS) == rows
 
 
-def test_a_second_merge_starts_after_the_first(server: ServerThread, plan: HttpProject) -> None:  # H23
+def test_a_second_merge_starts_after_the_first(server: ServerThread, plan: HttpProject) -> None:  # H12
     other = fork(server, plan)
     other.do(["u", "note", ["a"], {"text": "one"}])
     merge(plan, other)
@@ -115,7 +115,7 @@ def test_a_second_merge_starts_after_the_first(server: ServerThread, plan: HttpP
     assert merge(plan, other)["changed"] is False and merge(other, plan)["changed"] is False
 
 
-def test_identical_changes_on_both_sides_are_not_repeated(server: ServerThread, plan: HttpProject) -> None:  # H23
+def test_identical_changes_on_both_sides_are_not_repeated(server: ServerThread, plan: HttpProject) -> None:  # H12
     other = fork(server, plan)
     for each in (plan, other):
         each.do(["u", "note", ["a"], {"text": "x"}], ["d", "note", ["c"]])
@@ -125,7 +125,7 @@ def test_identical_changes_on_both_sides_are_not_repeated(server: ServerThread, 
     assert plan.rows(ROWS) == [["a", "a", 1], ["b", "b", 1], ["c", "again", None]]
 
 
-def test_concurrent_merges_do_not_interfere(server: ServerThread, plan: HttpProject) -> None:  # H23
+def test_concurrent_merges_do_not_interfere(server: ServerThread, plan: HttpProject) -> None:  # H12
     other = fork(server, plan)
     for round in range(5):
         plan.do(["u", "note", ["a"], {"text": f"here {round}"}])
@@ -139,7 +139,7 @@ def test_concurrent_merges_do_not_interfere(server: ServerThread, plan: HttpProj
         assert plan.rows(ROWS) == other.rows(ROWS)
 
 
-def test_different_rows_with_the_same_generated_key_conflict(server: ServerThread) -> None:  # H22
+def test_different_rows_with_the_same_generated_key_conflict(server: ServerThread) -> None:  # H10
     items = {
         "type": "object",
         "required": ["id"],
@@ -154,7 +154,7 @@ def test_different_rows_with_the_same_generated_key_conflict(server: ServerThrea
     assert rejected.json()["error"]["errors"][0]["message"] == "inserted in both projects with different values"
 
 
-def test_two_forks_of_one_version_can_be_merged(server: ServerThread, plan: HttpProject) -> None:  # H21
+def test_two_forks_of_one_version_can_be_merged(server: ServerThread, plan: HttpProject) -> None:  # H9
     version = plan.do(["u", "note", ["a"], {"size": 4}])
     one = fork(server, plan, version)
     two = fork(server, plan, version)
@@ -163,13 +163,13 @@ def test_two_forks_of_one_version_can_be_merged(server: ServerThread, plan: Http
     assert one.rows(ROWS) == two.rows(ROWS)
 
 
-def test_unrelated_projects_cannot_be_merged(server: ServerThread, plan: HttpProject) -> None:  # H21
+def test_unrelated_projects_cannot_be_merged(server: ServerThread, plan: HttpProject) -> None:  # H9
     assert error(request_merge(plan, HttpProject(server))) in ((409, "unrelated"), (409, "contract_changed"))
     assert error(request_merge(plan, plan)) == (400, "bad_request")
     assert plan.http.post(f"{plan.at}/merge", json={"from": "0" * 32}).status_code == 404
 
 
-def test_a_fork_can_be_merged_after_a_property_was_added(server: ServerThread, plan: HttpProject) -> None:  # H21
+def test_a_fork_can_be_merged_after_a_property_was_added(server: ServerThread, plan: HttpProject) -> None:  # H9
     other = fork(server, plan)
     other.do(["u", "note", ["a"], {"text": "there"}])
     document = server.http.get(f"/v1/contracts/{plan.contract}").json()["document"]
@@ -179,7 +179,7 @@ def test_a_fork_can_be_merged_after_a_property_was_added(server: ServerThread, p
     assert plan.rows(ROWS)[0] == ["a", "there", 1]
 
 
-def test_a_new_reference_to_a_deleted_row_is_a_conflict(server: ServerThread, plan: HttpProject) -> None:  # H601
+def test_a_new_reference_to_a_deleted_row_is_a_conflict(server: ServerThread, plan: HttpProject) -> None:  # H10
     plan.do(["i", "layer", ["l"], {"title": "L"}])
     other = fork(server, plan)
     other.do(["i", "note", ["d"], {"layer": "l"}], ["u", "note", ["b"], {"size": 8}])
@@ -191,14 +191,14 @@ def test_a_new_reference_to_a_deleted_row_is_a_conflict(server: ServerThread, pl
     assert plan.rows(ROWS) == [["a", "a", 1], ["b", "b", 8], ["c", "c", 1], ["d", None, None]]
 
 
-def test_a_merge_that_a_unique_value_forbids_is_rejected(server: ServerThread, plan: HttpProject) -> None:  # H24
+def test_a_merge_that_a_unique_value_forbids_is_rejected(server: ServerThread, plan: HttpProject) -> None:  # H9
     other = fork(server, plan)
     other.do(["i", "layer", ["l"], {"title": "L"}])
     plan.do(["i", "layer", ["m"], {"title": "L"}])
     assert request_merge(plan, other).json()["error"]["code"] == "unique"
 
 
-def test_the_same_merge_sent_again_has_one_effect(server: ServerThread, plan: HttpProject) -> None:  # H24
+def test_the_same_merge_sent_again_has_one_effect(server: ServerThread, plan: HttpProject) -> None:  # H9
     other = fork(server, plan)
     other.do(["u", "note", ["a"], {"text": "there"}])
     id = ["5" * 32, 1]
@@ -210,7 +210,7 @@ def test_the_same_merge_sent_again_has_one_effect(server: ServerThread, plan: Ht
     assert error(request_merge(plan, other, id=id, prefer="ours")) == (409, "id_reused")
 
 
-def test_the_command_line_merges_projects(server: ServerThread, plan: HttpProject) -> None:  # H17, H21
+def test_the_command_line_merges_projects(server: ServerThread, plan: HttpProject) -> None:  # H9
     other = fork(server, plan)
     other.do(["u", "note", ["a"], {"text": "there"}], ["u", "note", ["b"], {"size": 2}])
     plan.do(["u", "note", ["a"], {"text": "here"}])
@@ -248,7 +248,7 @@ def step(rng: random.Random, plan: HttpProject) -> None:
 @pytest.mark.parametrize("seed", range(40 if os.environ.get("SHARELITE_LONG") else 12))
 def test_merging_in_both_directions_gives_equal_rows(
     server: ServerThread, plan: HttpProject, seed: int
-) -> None:  # H21, H23, H600, H601
+) -> None:  # H9, H10, H11, H12
     """After merging in both directions, both projects are equal, and the second merge has no conflicts."""
     rng = random.Random(seed)
     pair = [plan, fork(server, plan)]
@@ -265,7 +265,7 @@ def test_merging_in_both_directions_gives_equal_rows(
     assert not merge(*pair)["changed"]
 
 
-def test_a_fork_cannot_be_merged_after_names_were_swapped(server: ServerThread) -> None:  # H24
+def test_a_fork_cannot_be_merged_after_names_were_swapped(server: ServerThread) -> None:  # H9
     plan = HttpProject(server, SWAP[0].document)
     other = fork(server, plan)
     other.do(["i", "item", ["1"], {"a": "there"}])

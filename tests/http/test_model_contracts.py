@@ -24,7 +24,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
 
 
 @pytest.mark.parametrize("language", ["python", "js"])
-def test_the_models_of_the_guide_make_a_project(language: str, server: ServerThread, tmp_path: Path) -> None:  # C683
+def test_the_models_of_the_guide_make_a_project(language: str, server: ServerThread, tmp_path: Path) -> None:  # C3
     (code,) = re.findall(rf"```{language}\n(.*?)```", (ROOT / "docs/models.md").read_text(encoding="utf-8"), re.DOTALL)
     code = code.replace("'zod'", repr((ROOT / "node_modules/zod/index.js").as_uri()))
     command = [sys.executable, "-c"] if language == "python" else ["node", "--input-type=module", "--eval"]
@@ -50,14 +50,14 @@ class Plan(BaseModel):
     settings: Settings = Settings()
 
 
-def test_null_and_the_default_of_a_nullable_property_differ(server: ServerThread) -> None:  # C684
+def test_null_and_the_default_of_a_nullable_property_differ(server: ServerThread) -> None:
     sql = Sql(server, Plan.model_json_schema())
     sql.run("INSERT INTO item(id) VALUES('a')", "INSERT INTO item VALUES('b', NULL)")
     assert sql.rows("SELECT size FROM item_full ORDER BY id") == [[5], [None]]
     assert sql.rows("SELECT theme FROM settings_full") == [["light"]]
 
 
-def test_rows_keep_their_values_when_a_field_becomes_optional(server: ServerThread) -> None:  # C23, C684
+def test_rows_keep_their_values_when_a_field_becomes_optional(server: ServerThread) -> None:  # C8
     before = create_model("Item", id=(str, ...), size=(int, 3))
     after = create_model("Item", __base__=Item, color=(str | None, "red"))
     old, new = (create_model("Plan", item=(list[row], [])).model_json_schema() for row in (before, after))  # type: ignore[valid-type]  # models that are created at run time
@@ -67,7 +67,7 @@ def test_rows_keep_their_values_when_a_field_becomes_optional(server: ServerThre
     assert project.rows("SELECT size, color FROM item_full") == [[3, "red"]]
 
 
-def test_a_new_table_with_one_row_gets_its_nullable_defaults(server: ServerThread) -> None:  # C684
+def test_a_new_table_with_one_row_gets_its_nullable_defaults(server: ServerThread) -> None:
     project = HttpProject(server, create_model("Plan", item=(list[Item], [])).model_json_schema())
     project.follow(Plan.model_json_schema())
     assert project.rows("SELECT theme FROM settings_full") == [["light"]]

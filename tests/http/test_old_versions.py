@@ -38,7 +38,7 @@ def hash_of(content: bytes) -> str:
     return hashlib.sha256(b"".join(hashlib.sha256(chunk).digest() for chunk in chunks)).hexdigest()
 
 
-def test_a_snapshot_of_an_old_version_has_its_original_bytes(server: ServerThread) -> None:  # H11
+def test_a_snapshot_of_an_old_version_has_its_original_bytes(server: ServerThread) -> None:  # H1
     plan = HttpProject(server)
     published = {}
     for number in range(6):
@@ -58,9 +58,7 @@ def test_a_snapshot_of_an_old_version_has_its_original_bytes(server: ServerThrea
         assert (again["hash"], plan.http.get(again["url"]).content == content) == (hash, True), version
 
 
-def test_an_old_version_without_a_snapshot_can_be_read_and_exported(
-    server: ServerThread, tmp_path: Path
-) -> None:  # H11
+def test_an_old_version_without_a_snapshot_can_be_read_and_exported(server: ServerThread, tmp_path: Path) -> None:  # H1
     plan = HttpProject(server)
     versions = {plan.do(["s", "note", ["a"], {"text": str(number)}]): str(number) for number in range(5)}
     for version, text in versions.items():
@@ -80,7 +78,7 @@ def test_an_old_version_without_a_snapshot_can_be_read_and_exported(
     assert error(plan.http.get(f"{plan.at}/snapshot?version=99")) == (410, "version_gone")
 
 
-def test_snapshots_of_named_versions_are_kept(server: ServerThread) -> None:  # H12
+def test_snapshots_of_named_versions_are_kept(server: ServerThread) -> None:  # H1
     plan = HttpProject(server)
     first = plan.do(["i", "note", ["a"], {}])
     plan.http.head(f"{plan.at}/db")

@@ -1,4 +1,4 @@
-"""A data directory is replaced by an older copy, and clients have seen newer versions (SPEC W200)."""
+"""A data directory is replaced by an older copy, and clients have seen newer versions (SPEC F2)."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ def observe(server: ServerThread, project: str) -> ClientState:
     return ClientState(hello["cursor"], message["digest"], event, hello)
 
 
-def test_a_cursor_of_a_lost_version_is_reset(restored: Any) -> None:  # W200
+def test_a_cursor_of_a_lost_version_is_reset(restored: Any) -> None:  # F2
     serving, project, seen = restored(observe)
     with serving as server:
         note(server, project, "new 1", "new 2", "new 3", "new 4")
@@ -86,7 +86,7 @@ def test_a_cursor_of_a_lost_version_is_reset(restored: Any) -> None:  # W200
         assert [(each.status_code, each.json()["error"]["code"]) for each in (page, live)] == [(410, "reset")] * 2
 
 
-def test_a_cursor_from_before_the_copy_stays_valid(restored: Any) -> None:  # W200
+def test_a_cursor_from_before_the_copy_stays_valid(restored: Any) -> None:  # F2
     serving, project, known = restored(events)
     with serving as server:
         note(server, project, "new")
@@ -96,7 +96,7 @@ def test_a_cursor_from_before_the_copy_stays_valid(restored: Any) -> None:  # W2
             assert ws.receive()["commits"][0]["changes"][0][2] == ["new"]
 
 
-def test_every_version_of_an_entry_has_its_digest(tmp_path: Path) -> None:  # W200
+def test_every_version_of_an_entry_has_its_digest(tmp_path: Path) -> None:  # F2
     with ServerThread(tmp_path / "data") as server:
         project = server.project()
         with server.open(project) as ws:
@@ -112,7 +112,7 @@ def test_every_version_of_an_entry_has_its_digest(tmp_path: Path) -> None:  # W2
                 assert ws.receive()["type"] == "commits"
 
 
-def test_a_feed_reports_lost_commits(restored: Any) -> None:  # D200
+def test_a_feed_reports_lost_commits(restored: Any) -> None:  # F2
     async def follow(server: ServerThread, project: str, after: int | str) -> str:
         async with aclosing(sharelite.feed(f"sharelite://127.0.0.1:{server.port}/{project}", after=after)) as feed:
             return str((await anext(feed)).cursor)
@@ -125,7 +125,7 @@ def test_a_feed_reports_lost_commits(restored: Any) -> None:  # D200
         assert ended.value.code == "reset"
 
 
-def test_an_unacknowledged_mutation_is_applied_once(restored: Any) -> None:  # M200
+def test_an_unacknowledged_mutation_is_applied_once(restored: Any) -> None:  # M3
     def write(server: ServerThread, project: str) -> str:
         with server.open(project) as ws:
             assert [push(ws, counter)["type"] for counter in (1, 2, 3)] == ["commits"] * 3

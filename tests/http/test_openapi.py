@@ -34,7 +34,7 @@ DOCUMENT = document(all_routes())
 SCHEMA = schemathesis.openapi.from_dict(DOCUMENT)
 
 
-def test_every_route_is_described() -> None:  # W23
+def test_every_route_is_described() -> None:  # W8
     routes = [route for route in all_routes() if isinstance(route, Route)]
     served = {(r.path, method) for r in routes if r.path.startswith("/v1") for method in (r.methods or set())}
     described = {(path, method.upper()) for path, methods in DOCUMENT["paths"].items() for method in methods}
@@ -42,7 +42,7 @@ def test_every_route_is_described() -> None:  # W23
     assert missing == set()
 
 
-def test_every_schema_is_valid() -> None:  # W23
+def test_every_schema_is_valid() -> None:  # W8
     for schema in DOCUMENT["components"]["schemas"].values():
         Draft202012Validator.check_schema(schema)
 
@@ -67,7 +67,7 @@ def project(server: ServerThread) -> str:
     phases=[Phase.generate],
     suppress_health_check=list(HealthCheck),
 )
-def test_responses_match_their_description(case: Any, server: ServerThread, project: str) -> None:  # W23
+def test_responses_match_their_description(case: Any, server: ServerThread, project: str) -> None:  # W8
     """Half of the requests use an existing project and contract."""
     if case.path_parameters and case.path_parameters.get("project", "8")[0] < "8" and case.method != "DELETE":
         case.path_parameters["project"] = project

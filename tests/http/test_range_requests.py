@@ -1,4 +1,4 @@
-"""Sixty range requests to a real server, directly and through a real nginx (SPEC R1 to R6)."""
+"""Sixty range requests to a real server, directly and through a real nginx (SPEC R1, R2)."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def target_port(server: ServerThread, folder: Path, through: str) -> Iterator[in
 @pytest.mark.parametrize("through", ["server", "nginx"])
 def test_each_of_sixty_range_requests_gets_the_right_bytes_or_none(
     server: ServerThread, tmp_path: Path, through: str
-) -> None:  # R1, R2, R3, R4, R5, R6
+) -> None:  # R1, R2
     project = server.project(through)
     rows = [["i", "note", [f"n{n}"], {"text": "x" * 400}] for n in range(400)]
     server.http.post(f"/v1/projects/{project}/mutations", json={"changes": rows}).raise_for_status()

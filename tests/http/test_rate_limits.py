@@ -19,7 +19,7 @@ async def turn(shares: FairScheduler, project: str) -> None:
     await done.wait()
 
 
-def test_a_quiet_project_does_not_wait_for_all_steps_of_a_busy_one() -> None:  # W280
+def test_a_quiet_project_does_not_wait_for_all_steps_of_a_busy_one() -> None:  # W11
     async def scenario() -> list[str]:
         done: list[str] = []
         shares = FairScheduler()
@@ -32,7 +32,7 @@ def test_a_quiet_project_does_not_wait_for_all_steps_of_a_busy_one() -> None:  #
     assert len(asyncio.run(scenario())) < 10
 
 
-def test_waiting_projects_take_turns_and_keep_their_order() -> None:  # W280
+def test_waiting_projects_take_turns_and_keep_their_order() -> None:  # W11
     async def scenario() -> list[str]:
         done: list[str] = []
         shares = FairScheduler()
@@ -44,7 +44,7 @@ def test_waiting_projects_take_turns_and_keep_their_order() -> None:  # W280
     assert asyncio.run(scenario()) == ["a1", "b1", "c1", "a2", "b2", "a3"]
 
 
-def test_other_work_of_the_loop_runs_after_a_few_steps() -> None:  # W280
+def test_other_work_of_the_loop_runs_after_a_few_steps() -> None:  # W11
     async def scenario() -> int:
         done: list[int] = []
         shares = FairScheduler()
@@ -56,7 +56,7 @@ def test_other_work_of_the_loop_runs_after_a_few_steps() -> None:  # W280
     assert 0 < asyncio.run(scenario()) < 10
 
 
-def test_a_client_above_the_rate_limit_gets_retry_after(tmp_path: Path) -> None:  # W281
+def test_a_client_above_the_rate_limit_gets_retry_after(tmp_path: Path) -> None:  # W9
     with ServerThread(tmp_path / "data", limits=Limits(requests=1, requests_burst=20)) as server:
         address = f"/v1/projects/{server.project()}"
         answers = [server.http.get(address) for _ in range(40)]
@@ -66,7 +66,7 @@ def test_a_client_above_the_rate_limit_gets_retry_after(tmp_path: Path) -> None:
     assert rejected.headers["retry-after"] == "1"
 
 
-def test_rate_limits_apply_per_client() -> None:  # W281
+def test_rate_limits_apply_per_client() -> None:  # W9
     rates = RateLimiter(rate=10, burst=2)
     assert [rates.spend("ann", 0.0) for _ in range(3)] == [True, True, False]
     assert rates.spend("bob", 0.0)

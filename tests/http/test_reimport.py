@@ -1,4 +1,4 @@
-"""An import of the output of `sharelite export` has the same content; triggers are optional (SPEC J21, J22)."""
+"""An import of the output of `sharelite export` has the same content; triggers are optional (SPEC J2, J11)."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ def create_filled_project(server: ServerThread, name: str, folder: Path) -> str:
     return created
 
 
-def test_a_zip_of_csv_files_fills_a_project_including_nested_lists(server: ServerThread, tmp_path: Path) -> None:  # J21
+def test_a_zip_of_csv_files_fills_a_project_including_nested_lists(server: ServerThread, tmp_path: Path) -> None:  # J11
     create_filled_project(server, "zip from", tmp_path)
     project(server, "zip to")
     backup = export_file(server, "zip from", tmp_path / "all.zip")
@@ -92,7 +92,7 @@ def test_a_zip_of_csv_files_fills_a_project_including_nested_lists(server: Serve
     assert trees[0] == trees[1] and "Ä" in trees[0].decode()
 
 
-def test_lists_under_a_boolean_key_round_trip_through_csv(server: ServerThread, tmp_path: Path) -> None:  # J21
+def test_lists_under_a_boolean_key_round_trip_through_csv(server: ServerThread, tmp_path: Path) -> None:  # J11
     properties = {"on": {"type": "boolean"}, "names": {"type": "array", "items": {"type": "object", "properties": {}}}}
     properties["names"]["items"]["properties"] = {"name": {"type": "string"}}  # type: ignore[index]
     rows = {"type": "array", "x-sql": {"key": "on"}, "items": {"type": "object", "properties": properties}}
@@ -105,7 +105,7 @@ def test_lists_under_a_boolean_key_round_trip_through_csv(server: ServerThread, 
     assert trees[0] == trees[1] and b'"name":"a"' in trees[0]
 
 
-def test_a_zip_archive_with_an_unexpected_file_is_rejected(server: ServerThread, tmp_path: Path) -> None:  # J21
+def test_a_zip_archive_with_an_unexpected_file_is_rejected(server: ServerThread, tmp_path: Path) -> None:  # J11
     project(server, "strange")
     with zipfile.ZipFile(tmp_path / "all.zip", "w") as archive:
         archive.writestr("place.csv", "id,name\na,A\n")
@@ -117,14 +117,14 @@ def test_a_zip_archive_with_an_unexpected_file_is_rejected(server: ServerThread,
     assert server.http.get("/v1/projects?name=strange").json()["projects"][0]["version"] == 1
 
 
-def test_sql_text_becomes_a_project_with_the_same_rows(server: ServerThread, tmp_path: Path) -> None:  # J21
+def test_sql_text_becomes_a_project_with_the_same_rows(server: ServerThread, tmp_path: Path) -> None:  # J11
     sample = create_database(tmp_path / "sample.db", SAMPLE.split("CREATE VIRTUAL")[0])
     run_ok(server, "import", str(sample), "--name", "sql from")
     run_ok(server, "import", str(export_file(server, "sql from", tmp_path / "a.sql")), "--name", "sql to")
     assert content(export_file(server, "sql to", tmp_path / "b.db")) == content(sample)
 
 
-def test_invalid_sql_creates_no_project(server: ServerThread, tmp_path: Path) -> None:  # J21
+def test_invalid_sql_creates_no_project(server: ServerThread, tmp_path: Path) -> None:  # J11
     texts = {
         "CREATE TABLE t(a); nonsense": "syntax error",
         f"ATTACH '{tmp_path / 'other.db'}' AS o; CREATE TABLE o.t(a)": "too many attached",
@@ -149,7 +149,7 @@ CREATE VIEW names AS SELECT name FROM part;
 """
 
 
-def test_triggers_are_imported_on_request(server: ServerThread, tmp_path: Path) -> None:  # J22
+def test_triggers_are_imported_on_request(server: ServerThread, tmp_path: Path) -> None:  # J2
     file = create_database(tmp_path / "parts.db", TRIGGERS)
     result = run(server, "import", str(file), "--name", "parts", "--triggers")
     assert result.exit_code == 0, result.exception
@@ -159,7 +159,7 @@ def test_triggers_are_imported_on_request(server: ServerThread, tmp_path: Path) 
     assert answer["results"][1]["rows"] == [["two", 1]]
 
 
-def test_exports_have_triggers_after_the_rows(server: ServerThread, tmp_path: Path) -> None:  # J23
+def test_exports_have_triggers_after_the_rows(server: ServerThread, tmp_path: Path) -> None:  # J9
     made_of = run_ok(
         server, "import", str(create_database(tmp_path / "parts.db", TRIGGERS)), "--name", "kept", "--triggers"
     ).strip()
@@ -184,7 +184,7 @@ def test_exports_have_triggers_after_the_rows(server: ServerThread, tmp_path: Pa
     assert "counted" in str(contract)
 
 
-def test_omitted_triggers_are_listed(server: ServerThread, tmp_path: Path) -> None:  # J22
+def test_omitted_triggers_are_listed(server: ServerThread, tmp_path: Path) -> None:  # J2
     result = run(server, "import", str(create_database(tmp_path / "parts.db", TRIGGERS)), "--name", "no triggers")
     assert "triggers are imported only with" in result.stderr and "view names" in result.stderr
     body = {"statements": ["UPDATE part SET name = 'two' WHERE id = 1", "SELECT name, changed FROM part"]}
@@ -192,7 +192,7 @@ def test_omitted_triggers_are_listed(server: ServerThread, tmp_path: Path) -> No
     assert answer["results"][1]["rows"] == [["two", 0]]
 
 
-def test_an_import_keeps_implicit_sql_values(server: ServerThread, tmp_path: Path) -> None:  # J5, J12, Q18
+def test_an_import_keeps_implicit_sql_values(server: ServerThread, tmp_path: Path) -> None:  # J2, J9
     """Counters start at 0, times at the current time. The import lists what a contract cannot express."""
     path = create_database(
         tmp_path / "posts.db",
@@ -214,7 +214,7 @@ def test_an_import_keeps_implicit_sql_values(server: ServerThread, tmp_path: Pat
     assert (one[4], two[1:3], two[4:]) == (9.99, ["new", 0], [10, None, None]) and two[3].startswith("20")
 
 
-def test_imported_documents_are_not_changed_by_triggers(server: ServerThread, tmp_path: Path) -> None:  # J21
+def test_imported_documents_are_not_changed_by_triggers(server: ServerThread, tmp_path: Path) -> None:  # J11
     trigger = "CREATE TRIGGER t AFTER INSERT ON s BEGIN UPDATE s SET pos=pos+1 WHERE id<>NEW.id; END"
     project = server.http.post("/v1/projects", json={"name": "again"}).json()["id"]
     request = {"statements": ["CREATE TABLE s(id INTEGER PRIMARY KEY, pos INTEGER)", trigger]}

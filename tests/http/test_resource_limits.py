@@ -59,14 +59,14 @@ def sql(server: ServerThread) -> Iterator[Sql]:
     ],
     ids=["read", "write", "wide row after a write"],
 )
-def test_a_statement_cannot_exceed_its_memory(sql: Sql, statements: list[Any]) -> None:  # Q640
+def test_a_statement_cannot_exceed_its_memory(sql: Sql, statements: list[Any]) -> None:  # Q7
     status, code, message = sql.rejected(*statements)
 
     assert (status, code) == (422, "over_budget") and "memory limit" in message
     assert sql.rows("SELECT count(*) FROM item") == [[0]]
 
 
-def test_a_stored_trigger_cannot_exceed_its_memory(sql: Sql) -> None:  # Q640
+def test_a_stored_trigger_cannot_exceed_its_memory(sql: Sql) -> None:  # Q7
     sql.run(f"CREATE TRIGGER wide AFTER INSERT ON item BEGIN SELECT {WIDE}; END")
 
     answer = sql.server.http.post(f"/v1/projects/{sql.project}/mutations", json={"changes": [["i", "item", [1], {}]]})
@@ -74,7 +74,7 @@ def test_a_stored_trigger_cannot_exceed_its_memory(sql: Sql) -> None:  # Q640
     assert error(answer) == (422, "over_budget")
 
 
-def test_a_transaction_that_exceeds_its_memory_is_rolled_back(sql: Sql) -> None:  # Q640
+def test_a_transaction_that_exceeds_its_memory_is_rolled_back(sql: Sql) -> None:  # Q7
     with sql_socket(sql.server, sql.project) as ann:
         ann.begin()
         ann.run("INSERT INTO item(v) VALUES (1)")
@@ -85,7 +85,7 @@ def test_a_transaction_that_exceeds_its_memory_is_rolled_back(sql: Sql) -> None:
     assert sql.rows("INSERT INTO item(v) VALUES (2) RETURNING id") == [[1]]
 
 
-def test_a_write_that_cannot_be_interrupted_is_killed(sql: Sql, monkeypatch: pytest.MonkeyPatch) -> None:  # Q640
+def test_a_write_that_cannot_be_interrupted_is_killed(sql: Sql, monkeypatch: pytest.MonkeyPatch) -> None:  # Q7
     with monkeypatch.context() as patch:
         patch.setattr("sharelite.sql.sql_guard.WRITE_SECONDS", 0.1)
         patch.setattr("sharelite.project.sql.dry_runs.VALIDATION_SECONDS", 0.0)
@@ -95,7 +95,7 @@ def test_a_write_that_cannot_be_interrupted_is_killed(sql: Sql, monkeypatch: pyt
     assert sql.rows("INSERT INTO item(v) VALUES (2) RETURNING id") == [[1]]
 
 
-def test_a_mutation_above_a_limit_leaves_the_rest_of_its_batch(sql: Sql) -> None:  # Q641
+def test_a_mutation_above_a_limit_leaves_the_rest_of_its_batch(sql: Sql) -> None:  # M2
     async def batch() -> list[Any]:
         writes = [Statement(f"INSERT INTO item(v) VALUES ({value})") for value in (1, WIDE, 3)]
         return await asyncio.gather(*[sql.server.app.sql(sql.project, each) for each in writes], return_exceptions=True)
@@ -106,7 +106,7 @@ def test_a_mutation_above_a_limit_leaves_the_rest_of_its_batch(sql: Sql) -> None
     assert sql.rows("SELECT id, v FROM item") == [[1, 1], [2, 3]]
 
 
-def test_mutations_that_exceed_a_limit_only_together_are_committed(sql: Sql) -> None:  # Q641
+def test_mutations_that_exceed_a_limit_only_together_are_committed(sql: Sql) -> None:  # M2
     async def batch() -> list[Any]:
         writes = [sql.server.app.sql(sql.project, f"INSERT INTO item(v) VALUES ({n})", NINE_MIB) for n in range(2)]
         return await asyncio.gather(*writes)
@@ -116,7 +116,7 @@ def test_mutations_that_exceed_a_limit_only_together_are_committed(sql: Sql) -> 
     assert sql.rows("SELECT v FROM item") == [[0], [1]]
 
 
-def test_row_operations_keep_their_preconditions_with_stored_triggers(sql: Sql) -> None:  # M9, Q640
+def test_row_operations_keep_their_preconditions_with_stored_triggers(sql: Sql) -> None:  # M10, Q7
     sql.run("CREATE TRIGGER nothing_else AFTER INSERT ON item BEGIN SELECT 1; END")
     sql.run("INSERT INTO item(v) VALUES (1)")
     version = sql.version()
@@ -128,7 +128,7 @@ def test_row_operations_keep_their_preconditions_with_stored_triggers(sql: Sql) 
     assert [push(version - 1), push(version)] == [409, 200]
 
 
-def test_the_rows_of_all_statements_count_towards_one_response(sql: Sql) -> None:  # Q645
+def test_the_rows_of_all_statements_count_towards_one_response(sql: Sql) -> None:  # Q7
     assert sql.rejected(NINE_MIB, NINE_MIB)[:2] == (422, "over_budget")
 
     *_, last = sql.run(NINE_MIB, NINE_MIB, "INSERT INTO item(v) VALUES (1)", transaction=False)
@@ -137,12 +137,12 @@ def test_the_rows_of_all_statements_count_towards_one_response(sql: Sql) -> None
     assert sql.rows("SELECT count(*) FROM item") == [[0]]
 
 
-def test_a_response_is_measured_with_its_escapes(sql: Sql) -> None:  # Q645
+def test_a_response_is_measured_with_its_escapes(sql: Sql) -> None:  # Q7
     assert sql.rejected(f"SELECT printf('%.*c', {6 * MIB}, char(1))")[:2] == (422, "over_budget")
 
 
 @pytest.mark.parametrize("in_transaction", [False, True])
-def test_a_large_commit_needs_a_share_of_the_memory(sql: Sql, in_transaction: bool) -> None:  # W647
+def test_a_large_commit_needs_a_share_of_the_memory(sql: Sql, in_transaction: bool) -> None:  # W11
     with sql_socket(sql.server, sql.project) as ann, pytest.raises(Rejection) as failed:
         if in_transaction:
             ann.begin()
@@ -153,7 +153,7 @@ def test_a_large_commit_needs_a_share_of_the_memory(sql: Sql, in_transaction: bo
     assert sql.rows(f"INSERT INTO item(v) VALUES (zeroblob({MIB})) RETURNING id") == [[1]]
 
 
-def test_a_body_with_too_many_values_is_not_decoded(sql: Sql) -> None:  # W646
+def test_a_body_with_too_many_values_is_not_decoded(sql: Sql) -> None:  # M15
     body = b'{"statements":[{"sql":"SELECT 1","many":[' + b"[]," * 5_000_000 + b"[]]}]}"
 
     answer = sql.server.http.post(sql.address, content=body, headers={"content-type": "application/json"})
@@ -161,7 +161,7 @@ def test_a_body_with_too_many_values_is_not_decoded(sql: Sql) -> None:  # W646
     assert error(answer) == (413, "too_large")
 
 
-def test_an_unread_response_keeps_out_large_requests_but_not_small_ones(sql: Sql) -> None:  # W647
+def test_an_unread_response_keeps_out_large_requests_but_not_small_ones(sql: Sql) -> None:  # W11
     large = {"sql": "SELECT length(?)", "params": ["x" * 7 * MIB]}
     assert sql.post(large).status_code == 200
     body = json.dumps({"statements": [f"SELECT hex(zeroblob({7 * MIB}))"]})
@@ -177,13 +177,13 @@ def test_an_unread_response_keeps_out_large_requests_but_not_small_ones(sql: Sql
         assert sql.rows("SELECT 1") == [[1]]
 
 
-def test_an_sql_websocket_beyond_its_share_of_memory_is_closed(sql: Sql) -> None:  # W647
+def test_an_sql_websocket_beyond_its_share_of_memory_is_closed(sql: Sql) -> None:  # W11
     with sql_socket(sql.server, sql.project) as ann, pytest.raises(ConnectionClosed):
         ann.request("sql", statements=["SELECT '" + "," * 900_000 + "'"])
 
 
 @pytest.mark.parametrize("route", ["commits?after=1", "diff?from=1"])
-def test_a_large_result_needs_a_share_of_the_memory(server: ServerThread, route: str) -> None:  # W762
+def test_a_large_result_needs_a_share_of_the_memory(server: ServerThread, route: str) -> None:  # W11
     project = server.project()
     address = f"/v1/projects/{project}"
     server.http.post(f"{address}/mutations", json={"changes": [["i", "note", ["a"], {"text": "x" * MIB}]]})
@@ -197,7 +197,7 @@ def test_a_large_result_needs_a_share_of_the_memory(server: ServerThread, route:
     assert len(server.http.get(f"{address}/{route}").content) > MIB
 
 
-def test_a_rollback_needs_a_share_of_the_memory(server: ServerThread) -> None:  # W765
+def test_a_rollback_needs_a_share_of_the_memory(server: ServerThread) -> None:  # W11
     project = server.project()
     address = f"/v1/projects/{project}"
     for change in (["i", "note", ["a"], {}], ["u", "note", ["a"], {"text": "x" * MIB}]):
@@ -210,7 +210,7 @@ def test_a_rollback_needs_a_share_of_the_memory(server: ServerThread) -> None:  
     assert server.http.post(f"{address}/rollback", json={"to": 2}).json()["version"] == 4
 
 
-def test_comparisons_of_one_project_leave_threads_for_others(server: ServerThread) -> None:  # W766
+def test_comparisons_of_one_project_leave_threads_for_others(server: ServerThread) -> None:  # W11
     busy = server.project()
     other = server.project()
     done = threading.Event()
@@ -234,7 +234,7 @@ def _reserves(reservation: Reservation, size: int) -> bool:
     return reservation.size == size
 
 
-def test_a_client_has_a_limited_number_of_open_requests(tmp_path: Path) -> None:  # W761
+def test_a_client_has_a_limited_number_of_open_requests(tmp_path: Path) -> None:  # W9
     async def login(token: str | None, connection: Any) -> Identity:
         return Identity(str(token), (("*", "owner"),))
 

@@ -47,7 +47,7 @@ def write(server: ServerThread, project: str, texts: list[str]) -> None:
 @pytest.mark.parametrize("is_fork", [True, False])
 def test_a_repeated_creation_answers_with_the_first_project(
     server: ServerThread, project: str, is_fork: bool
-) -> None:  # L350
+) -> None:  # L12
     body: dict[str, Any] = {"name": server.new_name(), "id": [secrets.token_hex(16), 1]}
     body |= {"from": {"project": project}} if is_fork else {}
     first = server.http.post("/v1/projects", json=body)
@@ -59,14 +59,14 @@ def test_a_repeated_creation_answers_with_the_first_project(
     assert server.http.post("/v1/projects", json=body | {"name": again.json()["name"]}).status_code == 409
 
 
-def test_concurrent_attempts_of_one_creation_create_one_project(server: ServerThread) -> None:  # L350
+def test_concurrent_attempts_of_one_creation_create_one_project(server: ServerThread) -> None:  # L12
     body = {"name": server.new_name(), "id": [secrets.token_hex(16), 1]}
     with ThreadPoolExecutor() as pool:
         answers = list(pool.map(lambda _: server.http.post("/v1/projects", json=body), range(5)))
     assert len({answer.json()["id"] for answer in answers}) == 1
 
 
-def test_a_project_is_created_read_renamed_published_and_deleted(server: ServerThread) -> None:  # W10
+def test_a_project_is_created_read_renamed_published_and_deleted(server: ServerThread) -> None:
     created = server.http.post("/v1/projects", json={"name": "Plan A", "contract": NOTES})
     assert created.status_code == 201
     address = location(created)
@@ -81,7 +81,7 @@ def test_a_project_is_created_read_renamed_published_and_deleted(server: ServerT
 
 def test_only_failed_and_slow_requests_are_logged_by_default(
     server: ServerThread, caplog: pytest.LogCaptureFixture
-) -> None:  # W310
+) -> None:
     caplog.set_level(logging.DEBUG, "sharelite")
     for path in ("/healthz", "/nothing", "/readyz"):
         server.http.get(path)
@@ -89,7 +89,7 @@ def test_only_failed_and_slow_requests_are_logged_by_default(
     assert (logged["/healthz"], logged["/nothing"]) == ("DEBUG", "INFO")
 
 
-def test_the_project_list_shows_size_version_and_users(server: ServerThread, project: str) -> None:  # W10
+def test_the_project_list_shows_size_version_and_users(server: ServerThread, project: str) -> None:
     write(server, project, ["a", "b"])
     with server.open(project), server.open(project):
         (found,) = [each for each in server.http.get("/v1/projects").json()["projects"] if each["id"] == project]
@@ -97,7 +97,7 @@ def test_the_project_list_shows_size_version_and_users(server: ServerThread, pro
     assert found["size"] > 4096
 
 
-def test_a_project_has_the_time_of_its_last_change(server: ServerThread, project: str) -> None:  # W10
+def test_a_project_has_the_time_of_its_last_change(server: ServerThread, project: str) -> None:
     def updated() -> int:
         timestamp: int = server.http.get(f"/v1/projects/{project}").json()["updated"]
         return timestamp
@@ -115,7 +115,7 @@ def test_a_project_has_the_time_of_its_last_change(server: ServerThread, project
     assert updated() == newest(), "rejections and snapshots change nothing"
 
 
-def test_the_project_list_can_be_filtered_by_name(server: ServerThread) -> None:  # W10
+def test_the_project_list_can_be_filtered_by_name(server: ServerThread) -> None:
     id = server.project("Looked for in Z\u00fcrich")
     for name in ("Looked for in Z\u00fcrich", "Looked for in Zu\u0308rich", "looked for in Z\u00dcRICH"):  # L11
         found = server.http.get("/v1/projects", params={"name": name}).json()["projects"]
@@ -123,13 +123,13 @@ def test_the_project_list_can_be_filtered_by_name(server: ServerThread) -> None:
     assert server.http.get("/v1/projects", params={"name": "Looked for"}).json() == {"projects": []}
 
 
-def test_clients_of_a_deleted_project_are_notified(server: ServerThread, project: str) -> None:  # W10
+def test_clients_of_a_deleted_project_are_notified(server: ServerThread, project: str) -> None:  # W6
     with server.open(project) as ws:
         assert server.http.delete(f"/v1/projects/{project}").status_code == 204
         assert (ws.receive()["code"], ws.closed()) == ("not_found", 1008)
 
 
-def test_connected_clients_do_not_delay_a_deletion(server: ServerThread, project: str) -> None:  # W10
+def test_connected_clients_do_not_delay_a_deletion(server: ServerThread, project: str) -> None:  # W6
     events = server.http.stream("GET", f"/v1/projects/{project}/commits", headers={"accept": "text/event-stream"})
     with sql_socket(server, project) as driver, events as stream:
         lines = stream.iter_lines()
@@ -142,14 +142,14 @@ def test_connected_clients_do_not_delay_a_deletion(server: ServerThread, project
         assert (message["type"], message["code"]) == ("goodbye", "not_found")
 
 
-def test_a_repeated_mutation_returns_the_same_version(server: ServerThread, project: str) -> None:  # W11
+def test_a_repeated_mutation_returns_the_same_version(server: ServerThread, project: str) -> None:  # W1
     body = {"id": [CLIENT, 1], "changes": [["i", "note", ["a"], {"text": "x"}]]}
     first = server.http.post(f"/v1/projects/{project}/mutations", json=body)
     again = server.http.post(f"/v1/projects/{project}/mutations", json=body)
     assert first.json() == again.json() == {"version": 2}
 
 
-def test_a_rejected_mutation_is_a_4xx_with_the_rejection(server: ServerThread, project: str) -> None:  # W11
+def test_a_rejected_mutation_is_a_4xx_with_the_rejection(server: ServerThread, project: str) -> None:  # W1
     body = {"changes": [["u", "note", ["missing"], {"text": "x"}]]}
     answer = server.http.post(f"/v1/projects/{project}/mutations", json=body)
     assert error(answer) == (404, "not_found")
@@ -162,14 +162,14 @@ def test_a_rejected_mutation_is_a_4xx_with_the_rejection(server: ServerThread, p
     }  # fmt: skip
 
 
-def test_an_unprocessed_mutation_differs_from_a_rejected_one(server: ServerThread, project: str) -> None:  # W11
+def test_an_unprocessed_mutation_differs_from_a_rejected_one(server: ServerThread, project: str) -> None:  # W1
     body = {"id": [CLIENT, 5], "changes": []}
     assert error(server.http.post(f"/v1/projects/{project}/mutations", json=body)) == (409, "out_of_order")
 
 
 def test_the_downloaded_database_has_the_stated_version(
     server: ServerThread, project: str, tmp_path: Path
-) -> None:  # W12
+) -> None:  # F3
     write(server, project, ["hello"])
     answer = server.http.get(f"/v1/projects/{project}/db")
     assert (answer.headers["sharelite-version"], answer.headers["cache-control"]) == (
@@ -181,7 +181,7 @@ def test_the_downloaded_database_has_the_stated_version(
         assert copy.execute("SELECT text FROM note").fetchall() == [("hello",)]
 
 
-def test_the_etag_of_the_database_changes_with_its_content(server: ServerThread, project: str) -> None:  # W12
+def test_the_etag_of_the_database_changes_with_its_content(server: ServerThread, project: str) -> None:  # F3
     address = f"/v1/projects/{project}/db"
     tag = server.http.head(address, headers={"accept-encoding": "identity"}).headers["etag"]
     assert server.http.get(address, headers={"if-none-match": tag}).status_code == 304
@@ -191,7 +191,7 @@ def test_the_etag_of_the_database_changes_with_its_content(server: ServerThread,
     assert error(server.http.get(address, headers={"if-match": tag})) == (412, "precondition_failed")
 
 
-def test_commits_are_paginated(server: ServerThread, project: str) -> None:  # W13
+def test_commits_are_paginated(server: ServerThread, project: str) -> None:  # F1
     write(server, project, ["a", "b", "c"])
     page = server.http.get(f"/v1/projects/{project}/commits", params={"after": 1, "limit": 2}).json()
     assert ([commit["v"] for commit in page["commits"]], page["version"]) == ([2, 3], 4)
@@ -200,21 +200,21 @@ def test_commits_are_paginated(server: ServerThread, project: str) -> None:  # W
 
 
 @pytest.mark.parametrize("query", ["after=-1", "after=x", "after=1.5", "limit=0", "limit=1001", "after=٣"])
-def test_an_invalid_page_is_a_bad_request(server: ServerThread, project: str, query: str) -> None:  # W13
+def test_an_invalid_page_is_a_bad_request(server: ServerThread, project: str, query: str) -> None:
     assert error(server.http.get(f"/v1/projects/{project}/commits?{query}")) == (400, "bad_request")
 
 
-def test_a_page_after_the_newest_version_is_a_reset(server: ServerThread, project: str) -> None:  # W13
+def test_a_page_after_the_newest_version_is_a_reset(server: ServerThread, project: str) -> None:  # F2
     assert error(server.http.get(f"/v1/projects/{project}/commits?after=9")) == (410, "reset")
 
 
-def test_the_whole_log_is_streamed_as_ndjson(server: ServerThread, project: str) -> None:  # W13
+def test_the_whole_log_is_streamed_as_ndjson(server: ServerThread, project: str) -> None:  # F1
     write(server, project, ["a", "b"])
     answer = server.http.get(f"/v1/projects/{project}/commits", headers={"accept": "application/x-ndjson"})
     assert [json.loads(line)["v"] for line in answer.text.splitlines()] == [1, 2, 3]
 
 
-def test_an_event_stream_resumes_after_the_last_event_id(server: ServerThread, project: str) -> None:  # W13
+def test_an_event_stream_resumes_after_the_last_event_id(server: ServerThread, project: str) -> None:  # F1
     write(server, project, ["a"])
     headers = {"accept": "text/event-stream", "last-event-id": "1"}
     with server.http.stream("GET", f"/v1/projects/{project}/commits", headers=headers) as stream:
@@ -226,22 +226,22 @@ def test_an_event_stream_resumes_after_the_last_event_id(server: ServerThread, p
 
 
 @pytest.mark.parametrize("last", ["x", "1@", f"1@{'e' * 32}@abc"])
-def test_an_invalid_event_id_is_a_bad_request(server: ServerThread, project: str, last: str) -> None:  # W13
+def test_an_invalid_event_id_is_a_bad_request(server: ServerThread, project: str, last: str) -> None:
     headers = {"accept": "text/event-stream", "last-event-id": last}
     assert error(server.http.get(f"/v1/projects/{project}/commits", headers=headers)) == (400, "bad_request")
 
 
-def test_an_invalid_host_is_a_bad_request(server: ServerThread, project: str) -> None:  # W15
+def test_an_invalid_host_is_a_bad_request(server: ServerThread, project: str) -> None:  # W7
     assert error(server.http.get("/healthz", headers={"host": "["})) == (400, "bad_request")
 
 
-def test_a_head_request_for_an_event_stream_returns_at_once(server: ServerThread, project: str) -> None:  # W13
+def test_a_head_request_for_an_event_stream_returns_at_once(server: ServerThread, project: str) -> None:
     answer = server.http.head(f"/v1/projects/{project}/commits", headers={"accept": "text/event-stream"})
     assert (answer.status_code, answer.headers["content-type"]) == (200, "text/event-stream; charset=utf-8")
     assert server.http.get("/healthz").status_code == 200, "on the same connection"
 
 
-def test_a_stored_contract_applies_to_its_projects(server: ServerThread) -> None:  # W14
+def test_a_stored_contract_applies_to_its_projects(server: ServerThread) -> None:  # C7
     put = server.http.put("/v1/contracts/notes", json=NOTES)
     assert (put.status_code, put.json()["version"]) == (201, 1)
     assert server.http.put("/v1/contracts/notes", json=NOTES).status_code == 200
@@ -252,7 +252,7 @@ def test_a_stored_contract_applies_to_its_projects(server: ServerThread) -> None
     assert "notes" in [each["name"] for each in server.http.get("/v1/contracts").json()["contracts"]]
 
 
-def test_a_destructive_contract_requires_an_explicit_migration(server: ServerThread) -> None:  # W14
+def test_a_destructive_contract_requires_an_explicit_migration(server: ServerThread) -> None:  # C10
     server.http.put("/v1/contracts/shrinks", json=NOTES)
     project = server.http.post("/v1/projects", json={"name": "shrinks", "contract": "shrinks"}).json()["id"]
     at = f"/v1/projects/{project}"
@@ -272,7 +272,7 @@ def test_a_destructive_contract_requires_an_explicit_migration(server: ServerThr
     assert not server.http.get(at).json()["outdated"]
 
 
-def test_unknown_paths_and_methods_get_the_usual_error_body(server: ServerThread) -> None:  # W15
+def test_unknown_paths_and_methods_get_the_usual_error_body(server: ServerThread) -> None:  # W7
     assert error(server.http.get("/v1/nowhere")) == (404, "not_found")
     assert error(server.http.get(f"/v1/projects/{'0' * 32}")) == (404, "not_found")
     rejected = server.http.put("/v1/projects", json={})
@@ -283,26 +283,26 @@ BODIES = [b"", b"{", b"[]", b'{"name":1}', b'{"contract":{}}', b'{"name":"x","co
 
 
 @pytest.mark.parametrize("body", BODIES)
-def test_an_invalid_body_gets_the_usual_error_body(server: ServerThread, body: bytes) -> None:  # W15
+def test_an_invalid_body_gets_the_usual_error_body(server: ServerThread, body: bytes) -> None:  # W7
     answer = server.http.post("/v1/projects", content=body, headers={"content-type": "application/json"})
     assert error(answer) == (400, "bad_request")
 
 
-def test_a_bad_contract_is_rejected_with_the_pointer(server: ServerThread) -> None:  # W15
+def test_a_bad_contract_is_rejected_with_the_pointer(server: ServerThread) -> None:  # W7
     bad = {"type": "object", "properties": {"_t": {"type": "array"}}}
     answer = server.http.post("/v1/projects", json={"name": "bad", "contract": bad})
     assert error(answer) == (422, "contract_invalid")
     assert answer.json()["error"]["errors"][0]["pointer"].startswith("/properties/_t")
 
 
-def test_only_uncompressed_json_is_accepted(server: ServerThread) -> None:  # W16
+def test_only_uncompressed_json_is_accepted(server: ServerThread) -> None:  # W10
     form = server.http.post("/v1/projects", content=b"{}", headers={"content-type": "text/plain"})
     assert error(form) == (415, "unsupported_media_type")
     headers = {"content-type": "application/json", "content-encoding": "gzip"}
     assert error(server.http.post("/v1/projects", content=b"{}", headers=headers)) == (415, "unsupported_media_type")
 
 
-def test_a_chunked_body_is_limited_while_it_arrives(server: ServerThread, project: str) -> None:  # W16
+def test_a_chunked_body_is_limited_while_it_arrives(server: ServerThread, project: str) -> None:  # W10
     def endless() -> Iterator[bytes]:
         for _ in range(40):
             yield b" " * (1 << 20)
@@ -312,19 +312,19 @@ def test_a_chunked_body_is_limited_while_it_arrives(server: ServerThread, projec
     assert error(answer) == (413, "too_large")
 
 
-def test_every_response_has_its_request_id(server: ServerThread) -> None:  # W17
+def test_every_response_has_its_request_id(server: ServerThread) -> None:
     assert len(server.http.get("/healthz").headers["x-request-id"]) == 16
     assert server.http.get("/healthz", headers={"x-request-id": "abc-1"}).headers["x-request-id"] == "abc-1"
     odd = server.http.get("/healthz", headers={"x-request-id": "a b"}).headers["x-request-id"]
     assert odd != "a b"
 
 
-def test_liveness_and_readiness_are_reported(server: ServerThread) -> None:  # W17
+def test_liveness_and_readiness_are_reported(server: ServerThread) -> None:  # W12
     assert server.http.get("/healthz").json() == {"status": "ok"}
     assert server.http.get("/readyz").json()["status"] == "ready"
 
 
-def test_prometheus_metrics_name_no_project(server: ServerThread, project: str) -> None:  # W17
+def test_prometheus_metrics_name_no_project(server: ServerThread, project: str) -> None:  # W12
     write(server, project, ["a"])
     page = server.http.get("/metrics").text
     assert 'sharelite_requests_total{method="POST",route="/v1/projects/{project}/mutations",status="200"}' in page
@@ -332,7 +332,7 @@ def test_prometheus_metrics_name_no_project(server: ServerThread, project: str) 
     assert project not in page
 
 
-def test_the_console_loads_nothing_from_other_hosts(server: ServerThread) -> None:  # W18
+def test_the_console_loads_nothing_from_other_hosts(server: ServerThread) -> None:  # W15
     page = server.http.get("/")
     assert page.headers["content-type"].startswith("text/html")
     assert "default-src 'self'" in page.headers["content-security-policy"]
@@ -342,11 +342,11 @@ def test_the_console_loads_nothing_from_other_hosts(server: ServerThread) -> Non
 
 
 @pytest.mark.parametrize("path", ["%2e%2e/%2e%2e/app.py", "..%2f..%2fapp.py", "a%00b", "/etc/passwd"])
-def test_static_files_outside_the_folder_are_not_served(server: ServerThread, path: str) -> None:  # W18
+def test_static_files_outside_the_folder_are_not_served(server: ServerThread, path: str) -> None:
     assert error(server.http.get(f"/console/{path}")) == (404, "not_found")
 
 
-def test_many_clients_use_one_project_concurrently(server: ServerThread, project: str) -> None:  # W11
+def test_many_clients_use_one_project_concurrently(server: ServerThread, project: str) -> None:  # W1
     def writer(number: int) -> None:
         body = {"changes": [["i", "note", [f"n{number}"], {"text": "x"}]]}
         answers.append(httpx.post(f"{server.url}/v1/projects/{project}/mutations", json=body).json()["version"])

@@ -48,7 +48,7 @@ def search(forest: Sql, status: int = 200, **query: Any) -> Any:
     return answer.json() if status == 200 else answer.json()["error"]["message"]
 
 
-def test_text_search_returns_the_best_rows_first_with_a_snippet(forest: Sql) -> None:  # T3
+def test_text_search_returns_the_best_rows_first_with_a_snippet(forest: Sql) -> None:  # T2
     found = search(forest, text="OAK")
     assert (found["version"], found["more"]) == (2, False)
     assert [(row["path"], row["table"], row["key"]) for row in found["rows"]] == [
@@ -60,19 +60,19 @@ def test_text_search_returns_the_best_rows_first_with_a_snippet(forest: Sql) -> 
     assert search(forest, text="oak", limit=1) == {**found, "rows": found["rows"][:1], "more": True}
 
 
-def test_rows_are_found_by_location_and_text(forest: Sql) -> None:  # T3
+def test_rows_are_found_by_location_and_text(forest: Sql) -> None:  # T2
     assert [row["key"] for row in search(forest, within="0,0,5,5")["rows"]] == [["a"], ["b"]]
     assert search(forest, within="0,0,0,5,5,9", table="tree", text="elm")["rows"][0]["key"] == ["b"]
 
 
-def test_a_snippet_has_a_maximum_length(server: ServerThread) -> None:  # T3
+def test_a_snippet_has_a_maximum_length(server: ServerThread) -> None:  # T2
     forest = create_forest(server)
     forest.run("UPDATE tree SET rank = 'An oak ' || hex(zeroblob(9000)) WHERE id = 'a'")
     assert len("".join(search(forest, text="an oak")["rows"][0]["snippet"])) < 1000
     assert len("".join(search(forest, text="0000")["rows"][0]["snippet"])) < 1000
 
 
-def test_accents_are_ignored(server: ServerThread) -> None:  # T3
+def test_accents_are_ignored(server: ServerThread) -> None:  # T2
     forest = create_forest(server)
     forest.run("UPDATE tree SET rank = 'Việt Nam' WHERE id = 'a'")
     assert search(forest, text="viet")["rows"][0]["snippet"] == ["", "Việt", " Nam"]
@@ -101,16 +101,16 @@ def languages(server: ServerThread) -> Sql:
         ("السلام", "l"),
     ],
 )  # fmt: skip
-def test_words_are_found_in_languages_with_and_without_spaces(languages: Sql, text: str, found: str) -> None:  # T270
+def test_words_are_found_in_languages_with_and_without_spaces(languages: Sql, text: str, found: str) -> None:  # T3
     assert sorted(row["key"][0] for row in search(languages, text=text)["rows"]) == list(found)
 
 
-def test_a_snippet_marks_the_found_word(languages: Sql) -> None:  # T270
+def test_a_snippet_marks_the_found_word(languages: Sql) -> None:  # T3
     (row,) = search(languages, text="海上")["rows"]
     assert row["snippet"] == ["我在", "海上", "工作"]
 
 
-def test_property_names_do_not_collide_with_index_columns(server: ServerThread) -> None:  # T2
+def test_property_names_do_not_collide_with_index_columns(server: ServerThread) -> None:  # C1
     forest = Sql(server, {"type": "object", "properties": {"tree": table({"fulltext": True}, rank=TEXT, rank_=TEXT)}})
     forest.run("INSERT INTO tree(id, rank, rank_) VALUES('a', 'oak', 'elm')")
     assert search(forest, text="oak")["rows"]
@@ -119,7 +119,7 @@ def test_property_names_do_not_collide_with_index_columns(server: ServerThread) 
 @pytest.mark.parametrize(
     "text", ['"', "oak AND", "NEAR(", "rank:oak", "* ^ -", "a\0b", "'; DROP TABLE tree", "{oak}:", "((", "\x02"]
 )
-def test_search_text_has_no_query_syntax(forest: Sql, text: str) -> None:  # T3
+def test_search_text_has_no_query_syntax(forest: Sql, text: str) -> None:  # T2
     assert search(forest, text=text)["version"] == 2
 
 
@@ -137,7 +137,7 @@ def test_search_text_has_no_query_syntax(forest: Sql, text: str) -> None:  # T3
         ({"text": "a", "limit": 10_001}, "limit: Expected `int` <= 10000"),
     ],
 )
-def test_an_invalid_search_is_reported(forest: Sql, query: dict[str, Any], message: str) -> None:  # T3
+def test_an_invalid_search_is_reported(forest: Sql, query: dict[str, Any], message: str) -> None:  # T2
     assert message in search(forest, 400, **query)
 
 

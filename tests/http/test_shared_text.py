@@ -91,19 +91,19 @@ def test_typed_text_reaches_sql_search_and_exports(plan: HttpProject) -> None:  
     assert plan.get("export", format="json") == {"note": [{"id": "n", "body": "北京 harbour"}]}
 
 
-def test_updates_are_deleted_with_their_row(plan: HttpProject) -> None:  # Y1
+def test_updates_are_deleted_with_their_row(plan: HttpProject) -> None:  # Y2
     plan.do(*typed("one"))
     plan.do(["d", "note", ["n"]])
     assert plan.rows(f'SELECT * FROM "{UPDATES}"') == []
 
 
 @pytest.mark.parametrize(("right", "status"), [("note.body", 200), ("note.id", 403)])
-def test_typing_needs_the_edit_right_for_the_property(plan: HttpProject, right: str, status: int) -> None:  # Y1
+def test_typing_needs_the_edit_right_for_the_property(plan: HttpProject, right: str, status: int) -> None:  # P6
     headers = {"authorization": f"Bearer {right}"}
     assert plan.http.post(f"{plan.at}/mutations", json={"changes": typed("a")}, headers=headers).status_code == status
 
 
-def test_a_renamed_text_keeps_its_updates(plan: HttpProject) -> None:  # Y1, C300
+def test_a_renamed_text_keeps_its_updates(plan: HttpProject) -> None:  # C11
     plan.do(*typed("one"))
     plan.follow(contract("words", renamedFrom="body"))
     wait_for(plan, "one", "words")
@@ -127,12 +127,12 @@ def test_the_leader_compacts_what_was_typed_at_any_node(tmp_path: Path) -> None:
             plan.do(change)
         for plan in plans:
             wait_for(plan, "abc")
-        for plan, word in zip(plans, "def", strict=True):  # Y626
+        for plan, word in zip(plans, "def", strict=True):  # Y4
             plan.do(*typed(word))
             assert word in plan.get("export", format="json")["note"][0]["body"]
 
 
-def test_a_csv_export_has_the_updates(plan: HttpProject) -> None:  # Y1
+def test_a_csv_export_has_the_updates(plan: HttpProject) -> None:  # Y2
     plan.do(*typed("one"))
     with ZipFile(BytesIO(export_bytes(plan.http, plan.id, "csv"))) as archive:
         assert len(archive.read(f"{UPDATES}.csv").splitlines()) == 2
@@ -143,7 +143,7 @@ def fork(server: ServerThread, plan: HttpProject, name: str = "") -> HttpProject
     return HttpProject.existing(server, server.http.post("/v1/projects", json=body).json()["id"])
 
 
-def test_typing_in_a_fork_is_merged_and_can_be_continued(server: ServerThread, plan: HttpProject) -> None:  # Y11
+def test_typing_in_a_fork_is_merged_and_can_be_continued(server: ServerThread, plan: HttpProject) -> None:  # H9
     first, second, third = typed("one", " two", " three")
     plan.do(first)
     other = fork(server, plan)
@@ -155,7 +155,7 @@ def test_typing_in_a_fork_is_merged_and_can_be_continued(server: ServerThread, p
     wait_for(plan, "one two three")
 
 
-def test_a_text_that_both_projects_changed_is_a_conflict(server: ServerThread, plan: HttpProject) -> None:  # Y11
+def test_a_text_that_both_projects_changed_is_a_conflict(server: ServerThread, plan: HttpProject) -> None:  # H10
     other = fork(server, plan)
     (here, more) = typed("here", "!")
     there = typed("there")
@@ -169,7 +169,7 @@ def test_a_text_that_both_projects_changed_is_a_conflict(server: ServerThread, p
     wait_for(plan, "here!")
 
 
-def test_a_rollback_restores_typing_that_the_property_did_not_have_yet(plan: HttpProject) -> None:  # Y11
+def test_a_rollback_restores_typing_that_the_property_did_not_have_yet(plan: HttpProject) -> None:  # H5
     version = plan.do(*typed("one"))
     wait_for(plan, "one")
     plan.do(["d", "note", ["n"]])
@@ -189,7 +189,7 @@ def test_a_rollback_restores_typing_that_the_property_did_not_have_yet(plan: Htt
 )
 def test_a_contract_change_reports_what_only_the_updates_have(
     server: ServerThread, before: str, after: str | None, compacted: bool | None, lost: str | None
-) -> None:  # Y10
+) -> None:
     plan = HttpProject(server, contract(sharedText=before))
     waiting = typed("missing", "one")[1]  # the server leaves it as it is
     waiting[3]["compacted"] = compacted
@@ -206,7 +206,7 @@ def deeply_nested(depth: int = 1_000) -> bytes:
     return b"\x01" + encode_number(depth) + b"\x01\x00\x07\x01\x01a\x00" + inner + b"\x01\x01\x01\x00\x01"
 
 
-def test_hostile_updates_are_deleted_and_the_others_kept(plan: HttpProject) -> None:  # Y4
+def test_hostile_updates_are_deleted_and_the_others_kept(plan: HttpProject) -> None:  # Y6
     first, second = typed("one", " two")
     plan.do(first, *map(update, (b"", b"junk", b"\x01\xff\xff\xff\xff\x0f\x01\x00", deeply_nested())), second)
     wait_for(plan, "one two")
@@ -221,7 +221,7 @@ def slow_update(count: int = 40_000) -> bytes:
     return b"\2" + second + encode_number(count) + b"\1\0" + letters + b"\0"
 
 
-def test_a_slow_text_does_not_hold_up_other_projects(tmp_path: Path) -> None:  # Y627
+def test_a_slow_text_does_not_hold_up_other_projects(tmp_path: Path) -> None:  # W11
     with ServerThread(tmp_path) as server:
         slow = HttpProject(server, contract())
         other = HttpProject(server, contract())
@@ -233,7 +233,7 @@ def test_a_slow_text_does_not_hold_up_other_projects(tmp_path: Path) -> None:  #
         assert slow.rows(f'SELECT compacted FROM "{UPDATES}"') == [[None]]
 
 
-def test_a_small_text_waits_for_only_one_of_many_large_ones(monkeypatch: pytest.MonkeyPatch) -> None:  # Y627
+def test_a_small_text_waits_for_only_one_of_many_large_ones(monkeypatch: pytest.MonkeyPatch) -> None:  # W11
     order: list[str] = []
 
     async def run_process(process: object, method: str, stored: StoredText, seconds: float) -> Compaction:
@@ -253,7 +253,7 @@ def test_a_small_text_waits_for_only_one_of_many_large_ones(monkeypatch: pytest.
 
 
 @pytest.mark.long
-def test_an_update_that_blocks_the_process_is_deleted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # Y4
+def test_an_update_that_blocks_the_process_is_deleted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # Y6
     monkeypatch.setattr(text_compaction, "STEP_SECONDS", 8.0)
     with ServerThread(tmp_path) as server:
         plan = HttpProject(server, contract())
@@ -261,7 +261,7 @@ def test_an_update_that_blocks_the_process_is_deleted(tmp_path: Path, monkeypatc
         wait_for(plan, "one")
 
 
-def test_typing_beyond_the_limit_is_rejected_but_deleting_is_not(plan: HttpProject) -> None:  # Y621
+def test_typing_beyond_the_limit_is_rejected_but_deleting_is_not(plan: HttpProject) -> None:  # M15
     insert = f"INSERT INTO \"{UPDATES}\" VALUES ('n', ?, zeroblob(?), NULL)"
 
     def store(*sizes: int) -> Any:
@@ -277,7 +277,7 @@ def test_typing_beyond_the_limit_is_rejected_but_deleting_is_not(plan: HttpProje
 
 def test_copies_have_the_latest_typing_and_not_what_was_deleted(
     server: ServerThread, plan: HttpProject
-) -> None:  # Y620, Y626
+) -> None:  # Y4, Y5
     one, two, three, four = typed("one", " hunter2", " three", " four")
     plan.do(one)
     assert plan.get("export", format="json")["note"][0]["body"] == "one"
@@ -294,7 +294,7 @@ def test_copies_have_the_latest_typing_and_not_what_was_deleted(
     assert b"hunter2" not in export_bytes(plan.http, plan.id, "db")
 
 
-def test_a_copy_fails_if_the_latest_typing_cannot_be_written(server: ServerThread) -> None:  # Y743
+def test_a_copy_fails_if_the_latest_typing_cannot_be_written(server: ServerThread) -> None:  # Y4
     trigger = "CREATE TRIGGER \"frozen\" BEFORE UPDATE ON note BEGIN SELECT RAISE(ABORT, 'notes are frozen'); END"
     plan = HttpProject(server, {**contract(), "x-sql": {"triggers": {"frozen": trigger}}})
     version = plan.do(["i", "note", ["n"], {}], *typed("one"))
@@ -310,7 +310,7 @@ def long_text(seed: int) -> str:
     return random.Random(seed).randbytes(50_000).hex(" ", 4)[:99_000]
 
 
-def test_an_edit_of_a_long_text_adds_little_to_the_backup_and_keeps_the_history(tmp_path: Path) -> None:  # Y740, Y741
+def test_an_edit_of_a_long_text_adds_little_to_the_backup_and_keeps_the_history(tmp_path: Path) -> None:  # Y7
     backup = str(tmp_path / "backup")
     first = long_text(1)
     second = first[:500] + first[501:]
@@ -335,7 +335,7 @@ def test_an_edit_of_a_long_text_adds_little_to_the_backup_and_keeps_the_history(
         assert copy.rows("SELECT body FROM note") == [[first]]
 
 
-def test_a_node_catches_up_with_the_edits_of_a_long_text(tmp_path: Path) -> None:  # Y741
+def test_a_node_catches_up_with_the_edits_of_a_long_text(tmp_path: Path) -> None:
     with in_process_cluster(tmp_path) as cluster:
         project = cluster.project(contract=contract())
         leader = HttpProject.existing(cluster["a"], project)
@@ -350,7 +350,7 @@ def test_a_node_catches_up_with_the_edits_of_a_long_text(tmp_path: Path) -> None
             assert follower.get("commits", after=start)["commits"] == leader.get("commits", after=start)["commits"]
 
 
-def test_a_long_text_waits_for_a_longer_pause() -> None:  # Y628
+def test_a_long_text_waits_for_a_longer_pause() -> None:  # Y2
     paused = time.monotonic() - 2 * text_compaction.PAUSE_SECONDS
     assert text_compaction.TextChange(paused, paused).is_due
     assert not text_compaction.TextChange(paused, paused, slowdown=text_compaction.MAX_SLOWDOWN).is_due

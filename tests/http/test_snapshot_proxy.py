@@ -1,4 +1,4 @@
-"""Snapshots behind a caching proxy (nginx), read without a token: clients can detect wrong responses (SPEC R8)."""
+"""Snapshots behind a caching proxy (nginx), read without a token: clients can detect wrong responses (SPEC R3)."""
 
 from __future__ import annotations
 
@@ -99,7 +99,7 @@ def proxied_project(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Proxie
         yield ProxiedProject(server, proxy)
 
 
-def test_a_cache_serves_ranges_after_one_download(proxied_project: ProxiedProject) -> None:  # R8
+def test_a_cache_serves_ranges_after_one_download(proxied_project: ProxiedProject) -> None:  # R3
     snapshot = proxied_project.publish("one")
     whole = proxied_project.get(snapshot["url"])
     assert (whole.status_code, whole.headers["x-cache"], len(whole.content)) == (200, "MISS", snapshot["size"])
@@ -111,7 +111,7 @@ def test_a_cache_serves_ranges_after_one_download(proxied_project: ProxiedProjec
         assert part.headers["etag"] == f'"{snapshot["hash"]}"'
 
 
-def test_a_cache_never_mixes_two_snapshots(proxied_project: ProxiedProject) -> None:  # R8
+def test_a_cache_never_mixes_two_snapshots(proxied_project: ProxiedProject) -> None:  # R3
     first = proxied_project.publish("two")
     old = proxied_project.get(first["url"]).content
     second = proxied_project.publish("three")
@@ -124,14 +124,14 @@ def test_a_cache_never_mixes_two_snapshots(proxied_project: ProxiedProject) -> N
     assert wrong.status_code == 412
 
 
-def test_a_cache_can_ignore_signatures_in_its_key(proxied_project: ProxiedProject) -> None:  # R8
+def test_a_cache_can_ignore_signatures_in_its_key(proxied_project: ProxiedProject) -> None:  # R3
     snapshot = proxied_project.publish("four")
     assert proxied_project.get(snapshot["url"]).headers["x-cache"] == "MISS"
     bare = snapshot["url"].partition("?")[0]
     assert proxied_project.get(f"{bare}?s=another", range="bytes=0-9").headers["x-cache"] == "HIT"
 
 
-def test_errors_are_not_cached(proxied_project: ProxiedProject) -> None:  # R8
+def test_errors_are_not_cached(proxied_project: ProxiedProject) -> None:  # R3
     snapshot = proxied_project.publish("five")
     bare = snapshot["url"].partition("?")[0]
     assert proxied_project.get(f"{bare}?s=1.x").status_code == 403

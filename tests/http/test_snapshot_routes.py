@@ -80,7 +80,7 @@ def code(answer: httpx.Response) -> tuple[int, str]:
 
 def test_the_newest_snapshot_is_a_database_of_its_version(
     server: ServerThread, project: str, tmp_path: Path
-) -> None:  # I5
+) -> None:  # I1
     described = snapshot(server, project)
     answer = anonymous(server, described["url"])
     assert (described["version"], described["size"], described["page_size"]) == (2, len(answer.content), 4096)
@@ -94,7 +94,7 @@ def test_the_newest_snapshot_is_a_database_of_its_version(
         )
 
 
-def test_a_snapshot_url_is_immutable(server: ServerThread, project: str) -> None:  # I6
+def test_a_snapshot_url_is_immutable(server: ServerThread, project: str) -> None:  # I2
     described = snapshot(server, project)
     before = anonymous(server, described["url"]).content
     write(server, project, 80, "y" * 500)
@@ -103,7 +103,7 @@ def test_a_snapshot_url_is_immutable(server: ServerThread, project: str) -> None
     assert anonymous(server, described["url"]).content == before
 
 
-def test_snapshot_urls_of_public_projects_are_unsigned(server: ServerThread, project: str) -> None:  # I6
+def test_snapshot_urls_of_public_projects_are_unsigned(server: ServerThread, project: str) -> None:  # I2
     server.http.patch(f"/v1/projects/{project}", json={"public": True})
     described = snapshot(server, project)
     assert "?" not in described["url"]
@@ -122,14 +122,14 @@ def test_a_range_matches_the_bytes_of_the_whole_file(server: ServerThread, proje
 
 
 @pytest.mark.parametrize("text", ["bytes=0-1,5-6", "bytes=99999999-", "bytes=x", "bytes=" + "0-," * 9000])
-def test_a_rejected_request_never_returns_the_file(server: ServerThread, project: str, text: str) -> None:  # R2
+def test_a_rejected_request_never_returns_the_file(server: ServerThread, project: str, text: str) -> None:  # R1
     described = snapshot(server, project)
     answer = anonymous(server, described["url"], range=text)
     assert code(answer) == (416, "range_not_satisfiable")
     assert answer.headers["content-range"] == f"bytes */{described['size']}"
 
 
-def test_head_returns_all_headers_and_no_body(server: ServerThread, project: str) -> None:  # R3
+def test_head_returns_all_headers_and_no_body(server: ServerThread, project: str) -> None:  # R1
     described = snapshot(server, project)
     answer = anonymous(server, described["url"], "HEAD", range="bytes=0-5")
     assert (answer.status_code, answer.content) == (200, b"")
@@ -139,7 +139,7 @@ def test_head_returns_all_headers_and_no_body(server: ServerThread, project: str
     )
 
 
-def test_an_if_match_request_never_gets_another_snapshot(server: ServerThread, project: str) -> None:  # R4
+def test_an_if_match_request_never_gets_another_snapshot(server: ServerThread, project: str) -> None:  # R2
     described = snapshot(server, project)
     database = f"/v1/projects/{project}/db"
     mine = {"if-match": f'"{described["hash"]}"', "range": "bytes=0-99"}
@@ -150,20 +150,20 @@ def test_an_if_match_request_never_gets_another_snapshot(server: ServerThread, p
     assert anonymous(server, described["url"], **{k.replace("-", "-"): v for k, v in mine.items()}).status_code == 206
 
 
-def test_an_if_none_match_request_gets_304(server: ServerThread, project: str) -> None:  # R5
+def test_an_if_none_match_request_gets_304(server: ServerThread, project: str) -> None:  # R2
     described = snapshot(server, project)
     answer = server.http.get(described["url"], headers={"if-none-match": f'"{described["hash"]}"'})
     assert (answer.status_code, answer.content) == (304, b"")
     assert "immutable" in answer.headers["cache-control"]
 
 
-def test_an_if_range_request_with_another_etag_gets_the_whole_file(server: ServerThread, project: str) -> None:  # R6
+def test_an_if_range_request_with_another_etag_gets_the_whole_file(server: ServerThread, project: str) -> None:  # R2
     described = snapshot(server, project)
     answer = server.http.get(described["url"], headers={"range": "bytes=0-99", "if-range": '"other"'})
     assert (answer.status_code, len(answer.content)) == (200, described["size"])
 
 
-def test_snapshots_can_be_read_from_any_origin(server: ServerThread, project: str) -> None:  # R7
+def test_snapshots_can_be_read_from_any_origin(server: ServerThread, project: str) -> None:  # R3
     url = snapshot(server, project)["url"]
     answer = anonymous(server, url, origin="https://viewer.example", **{"accept-encoding": "gzip, br"})
     assert answer.headers["access-control-allow-origin"] == "*"
@@ -208,7 +208,7 @@ def test_an_unsigned_private_snapshot_requires_a_token(server: ServerThread, pro
     assert seconds is not None and 500 < int(seconds[1]) <= 900
 
 
-def test_a_signature_expires_and_belongs_to_one_key() -> None:  # I7, I660
+def test_a_signature_expires_and_belongs_to_one_key() -> None:  # I7, I8
     signer = Signer(b"k" * 32)
     now = 1_800_000_001.0
     signature = signer.sign("p", "f", now, None)
@@ -221,7 +221,7 @@ def test_a_signature_expires_and_belongs_to_one_key() -> None:  # I7, I660
         Signer(b"j" * 32).check("p", "f", signature, now)
 
 
-def test_every_signed_url_expires_soon_after_its_token(server: ServerThread, project: str) -> None:  # I660
+def test_every_signed_url_expires_soon_after_its_token(server: ServerThread, project: str) -> None:  # I8
     retired = retire_snapshot(server, project)
     newest = snapshot(server, project)
     leaving = {"authorization": "Bearer leaving"}
@@ -234,7 +234,7 @@ def test_every_signed_url_expires_soon_after_its_token(server: ServerThread, pro
         assert int(each["url"].partition("?s=")[2].partition(".")[0]) <= time.time() + 10 + 120
 
 
-def test_the_url_of_an_older_snapshot_is_renewed_while_it_is_stored(server: ServerThread, project: str) -> None:  # I661
+def test_the_url_of_an_older_snapshot_is_renewed_while_it_is_stored(server: ServerThread, project: str) -> None:
     retired = retire_snapshot(server, project)
     older = snapshot(server, project)
     write(server, project, 1, "newest")
@@ -247,14 +247,14 @@ def test_the_url_of_an_older_snapshot_is_renewed_while_it_is_stored(server: Serv
     assert code(anonymous(server, f"{address}?version=3&hash={older['hash']}")) == (401, "unauthenticated")
 
 
-def test_an_unknown_snapshot_is_404(server: ServerThread, project: str) -> None:  # I8
+def test_an_unknown_snapshot_is_404(server: ServerThread, project: str) -> None:
     snapshot(server, project)
     for file in (f"2-{'0' * 64}.db", "2-x.db", "latest.db", f"{'9' * 30}-{'0' * 64}.db"):
         assert code(server.http.get(f"/v1/snapshots/{project}/{file}")) == (404, "not_found")
     assert code(server.http.get(f"/v1/snapshots/{'0' * 32}/2-{'0' * 64}.db")) == (404, "not_found")
 
 
-def test_a_retired_snapshot_returns_the_url_of_the_newest(server: ServerThread, project: str) -> None:  # I8
+def test_a_retired_snapshot_returns_the_url_of_the_newest(server: ServerThread, project: str) -> None:  # I6
     old = []
     for turn in range(5):
         old.append(snapshot(server, project)["url"])
@@ -271,13 +271,13 @@ def test_a_retired_snapshot_returns_the_url_of_the_newest(server: ServerThread, 
         assert anonymous(server, newest["url"]).headers["etag"] == f'"{newest["hash"]}"'
 
 
-def test_a_signed_url_of_a_retired_snapshot_names_no_other(server: ServerThread, project: str) -> None:  # I8
+def test_a_signed_url_of_a_retired_snapshot_names_no_other(server: ServerThread, project: str) -> None:  # I6
     answer = anonymous(server, retire_snapshot(server, project)["url"])
     assert (code(answer), answer.json()["snapshot"]) == ((410, "gone"), None)
 
 
 @pytest.mark.parametrize("damage", ["lost", "flipped", "swapped", "exchanged"])
-def test_a_damaged_chunk_is_rebuilt_and_never_sent(server: ServerThread, project: str, damage: str) -> None:  # I17
+def test_a_damaged_chunk_is_rebuilt_and_never_sent(server: ServerThread, project: str, damage: str) -> None:  # I2
     """Both chunks have been read and verified before. `exchanged`: their files are swapped, with unchanged times."""
     url = snapshot(server, project)["url"]
     database = f"/v1/projects/{project}/db"
@@ -302,9 +302,7 @@ def test_a_damaged_chunk_is_rebuilt_and_never_sent(server: ServerThread, project
     assert anonymous(server, url).content == whole
 
 
-def test_a_damaged_older_snapshot_is_gone_and_names_its_successor(
-    server: ServerThread, project: str
-) -> None:  # I17, I8
+def test_a_damaged_older_snapshot_is_gone_and_names_its_successor(server: ServerThread, project: str) -> None:  # I2, I6
     url = snapshot(server, project)["url"]
     snapshot_stores = server.app.state.backend.catalog.snapshot_stores
     path = snapshot_stores.chunks.path(snapshot_stores.of(project).newest().manifest.chunk(0))
@@ -316,7 +314,7 @@ def test_a_damaged_older_snapshot_is_gone_and_names_its_successor(
     assert anonymous(server, server.http.get(url.partition("?")[0]).json()["snapshot"]["url"]).status_code == 200
 
 
-def test_failing_reads_do_not_postpone_the_repair_of_a_chunk(tmp_path: Path) -> None:  # I17
+def test_failing_reads_do_not_postpone_the_repair_of_a_chunk(tmp_path: Path) -> None:  # I2
     policy = SnapshotPolicy(quiet_seconds=0.5, min_interval_seconds=0.0, max_lag_seconds=1e6)
     with ServerThread(tmp_path / "data", snapshots=policy) as serving:
         created = serving.project()
@@ -327,7 +325,7 @@ def test_failing_reads_do_not_postpone_the_repair_of_a_chunk(tmp_path: Path) -> 
         assert anonymous(serving, snapshot(serving, created)["url"]).status_code == 200
 
 
-def test_an_edited_project_is_snapshotted_automatically(tmp_path: Path) -> None:  # I13
+def test_an_edited_project_is_snapshotted_automatically(tmp_path: Path) -> None:  # I3
     with ServerThread(
         tmp_path / "data", snapshots=SnapshotPolicy(quiet_seconds=0.0, min_interval_seconds=0.0)
     ) as serving:
@@ -339,7 +337,7 @@ def test_an_edited_project_is_snapshotted_automatically(tmp_path: Path) -> None:
                 described = ws.welcome["snapshot"]
 
 
-def test_a_snapshot_is_due_after_a_pause_or_a_maximum_delay() -> None:  # I13
+def test_a_snapshot_is_due_after_a_pause_or_a_maximum_delay() -> None:  # I3
     schedule = snapshot_schedule(SnapshotPolicy(quiet_seconds=10, min_interval_seconds=60, max_lag_seconds=300))
     assert PendingRun(first_change=1000.0, last_change=1000.0).due(schedule) == 1010.0
     assert PendingRun(first_change=1000.0, last_change=1299.0).due(schedule) == 1300.0
@@ -349,7 +347,7 @@ def test_a_snapshot_is_due_after_a_pause_or_a_maximum_delay() -> None:  # I13
 
 def test_snapshots_are_of_one_version_while_others_edit_publish_and_delete(
     server: ServerThread, tmp_path: Path
-) -> None:  # I16
+) -> None:  # I1
     created = server.project()
     problems = []
     write(server, created, 20)
@@ -383,7 +381,7 @@ def test_snapshots_are_of_one_version_while_others_edit_publish_and_delete(
     assert all(status in (404, 503) for _, status in problems)
 
 
-def test_pages_that_differ_between_two_snapshots_are_listed(server: ServerThread, project: str) -> None:  # I9
+def test_pages_that_differ_between_two_snapshots_are_listed(server: ServerThread, project: str) -> None:
     one = snapshot(server, project)
     write(server, project, 1, "short")
     server.http.head(f"/v1/projects/{project}/db")
@@ -395,14 +393,14 @@ def test_pages_that_differ_between_two_snapshots_are_listed(server: ServerThread
     assert code(get_pages(params={"from": names[0]})) == (400, "bad_request")
 
 
-def test_changed_pages_are_relative_to_the_requested_snapshot(server: ServerThread, project: str) -> None:  # I200
+def test_changed_pages_are_relative_to_the_requested_snapshot(server: ServerThread, project: str) -> None:
     now = snapshot(server, project)
     lost = f"{now['version']}-{'0' * 64}"
     there = f"{now['version']}-{now['hash']}"
     assert code(server.http.get(f"/v1/projects/{project}/pages?from={lost}&to={there}")) == (410, "gone")
 
 
-def test_welcome_names_the_newest_snapshot(server: ServerThread, project: str) -> None:  # I10
+def test_welcome_names_the_newest_snapshot(server: ServerThread, project: str) -> None:
     with server.open(project) as ws:
         assert ws.welcome["snapshot"] is None
     described = snapshot(server, project)
@@ -411,7 +409,7 @@ def test_welcome_names_the_newest_snapshot(server: ServerThread, project: str) -
         assert anonymous(server, ws.welcome["snapshot"]["url"]).status_code == 200
 
 
-def test_the_snapshot_hash_can_be_computed_from_the_file(server: ServerThread, project: str) -> None:  # I3
+def test_the_snapshot_hash_can_be_computed_from_the_file(server: ServerThread, project: str) -> None:  # I2
     described = snapshot(server, project)
     whole = anonymous(server, described["url"]).content
     pieces = [hashlib.sha256(whole[n : n + 65_536]).digest() for n in range(0, len(whole), 65_536)]
@@ -424,7 +422,7 @@ def raw(server: ServerThread, url: str, **headers: str) -> tuple[httpx.Headers, 
         return answer.headers, b"".join(answer.iter_raw())
 
 
-def test_a_whole_database_is_sent_compressed(server: ServerThread, project: str) -> None:  # W370
+def test_a_whole_database_is_sent_compressed(server: ServerThread, project: str) -> None:
     url = f"/v1/projects/{project}/db"
     plain = server.http.get(url, headers={"accept-encoding": "identity"}).content
     for _ in range(2):  # The second time, the chunks are cached.
@@ -435,12 +433,12 @@ def test_a_whole_database_is_sent_compressed(server: ServerThread, project: str)
     assert gzip.decompress(raw(server, url)[1]) != plain
 
 
-def test_a_range_of_a_database_is_not_compressed(server: ServerThread, project: str) -> None:  # W370
+def test_a_range_of_a_database_is_not_compressed(server: ServerThread, project: str) -> None:
     headers, body = raw(server, f"/v1/projects/{project}/db", range="bytes=0-15")
     assert (headers["content-encoding"], body) == ("identity", b"SQLite format 3\0")
 
 
-def test_built_files_are_sent_compressed_except_to_clients_that_do_not_accept_it(server: ServerThread) -> None:  # W370
+def test_built_files_are_sent_compressed_except_to_clients_that_do_not_accept_it(server: ServerThread) -> None:
     headers, body = raw(server, "/console/index.html")
     plain = server.http.get("/console/index.html", headers={"accept-encoding": "identity"})
     assert "content-encoding" not in plain.headers
@@ -448,7 +446,7 @@ def test_built_files_are_sent_compressed_except_to_clients_that_do_not_accept_it
     assert server.http.get("/console/index.html", headers={"if-none-match": headers["etag"]}).status_code == 304
 
 
-def test_access_is_checked_for_every_range(server: ServerThread, project: str) -> None:  # R9
+def test_access_is_checked_for_every_range(server: ServerThread, project: str) -> None:  # R4
     server.http.patch(f"/v1/projects/{project}", json={"public": True})
     url = snapshot(server, project)["url"]
     assert anonymous(server, url, range="bytes=0-9").status_code == 206

@@ -56,13 +56,13 @@ def test_numbers_can_be_written_in_two_ways(sql: Sql) -> None:  # Q1
     assert found == [[{"$i": str(2**62)}, "real", "real"]]
 
 
-def test_a_read_has_columns_types_rows_and_time(sql: Sql) -> None:  # Q2
+def test_a_read_has_columns_types_rows_and_time(sql: Sql) -> None:
     (result,) = sql.run("SELECT id, size, size + 1 AS more FROM note")
     assert (result["columns"], result["types"]) == (["id", "size", "more"], ["TEXT", "REAL", None])
     assert (result["rows"], result["affected"], result["last_id"]) == ([], -1, None) and result["ms"] >= 0
 
 
-def test_a_write_returns_affected_rows_and_rowid(sql: Sql) -> None:  # Q2
+def test_a_write_returns_affected_rows_and_rowid(sql: Sql) -> None:
     one, two, three = sql.run(
         "INSERT INTO note(id, size) VALUES ('a', 1), ('b', 2) RETURNING id, size",
         "UPDATE note SET size = size + 1",
@@ -72,7 +72,7 @@ def test_a_write_returns_affected_rows_and_rowid(sql: Sql) -> None:  # Q2
     assert (two["affected"], three["affected"], three["last_id"]) == (2, 3, 5)
 
 
-def test_a_statement_can_use_the_last_inserted_rowid(server: ServerThread) -> None:  # Q23
+def test_a_statement_can_use_the_last_inserted_rowid(server: ServerThread) -> None:
     sql = Sql(server, None)
     sql.run("CREATE TABLE parent(id INTEGER PRIMARY KEY, name TEXT)")
     sql.run("CREATE TABLE child(id INTEGER PRIMARY KEY, parent INTEGER)")
@@ -87,7 +87,7 @@ def test_a_statement_can_use_the_last_inserted_rowid(server: ServerThread) -> No
         assert (status, code) == (422, "failed") and "RETURNING" in message
 
 
-def test_select_star_follows_contract_upgrades(server: ServerThread) -> None:  # Q2
+def test_select_star_follows_contract_upgrades(server: ServerThread) -> None:
     sql = Sql(server, None)
     sql.run("CREATE TABLE a(id INTEGER PRIMARY KEY, x TEXT, y TEXT)")
     sql.run("INSERT INTO a VALUES (1, 'x', 'y')")
@@ -99,7 +99,7 @@ def test_select_star_follows_contract_upgrades(server: ServerThread) -> None:  #
             assert sql.run("SELECT * FROM a")[0]["columns"] == columns
 
 
-def test_the_statements_of_a_request_are_one_commit(sql: Sql) -> None:  # Q3, Q4
+def test_the_statements_of_a_request_are_one_commit(sql: Sql) -> None:  # Q2, Q3
     before = sql.version()
     sql.run("INSERT INTO note(id) VALUES ('a')", "INSERT INTO note(id) VALUES ('b')", tag="two")
     (commit,) = sql.commits(before)
@@ -138,7 +138,7 @@ def test_statements_outside_a_transaction_succeed_or_fail_separately(sql: Sql) -
     assert four["affected"] == 2500 and sql.rows("SELECT count(*) FROM note") == [[2501]]
 
 
-def test_a_bulk_statement_that_fails_late_reports_the_committed_sets(sql: Sql) -> None:  # Q200
+def test_a_bulk_statement_that_fails_late_reports_the_committed_sets(sql: Sql) -> None:  # Q4
     many = [[f"n{number}"] for number in range(2500)]
     many[2200] = ["n1"]
     _, failed = sql.run("SELECT 1", {"sql": "INSERT INTO note(id) VALUES (?)", "many": many}, transaction=False)
@@ -147,7 +147,7 @@ def test_a_bulk_statement_that_fails_late_reports_the_committed_sets(sql: Sql) -
     assert sql.rows("SELECT count(*) FROM note") == [[2000]]
 
 
-def test_an_id_has_one_effect_and_one_answer(sql: Sql) -> None:  # Q4
+def test_an_id_has_one_effect_and_one_answer(sql: Sql) -> None:  # Q2
     body = {"statements": ["INSERT INTO note(id) VALUES (hex(randomblob(8)))"], "id": [CLIENT, 1]}
     first = sql.server.http.post(sql.address, json=body).json()
     again = sql.server.http.post(sql.address, json=body).json()
@@ -156,7 +156,7 @@ def test_an_id_has_one_effect_and_one_answer(sql: Sql) -> None:  # Q4
     assert sql.rejected("INSERT INTO note(id) VALUES ('b')", id=[CLIENT, 1])[:2] == (409, "id_reused")
 
 
-def test_sql_writes_appear_in_the_feed_as_row_values(sql: Sql) -> None:  # Q4
+def test_sql_writes_appear_in_the_feed_as_row_values(sql: Sql) -> None:  # Q2
     with sql.server.open(sql.project) as ws:
         sql.run("INSERT INTO note(id, text, size) VALUES ('a', datetime('now'), abs(random() % 100))")
         ((_, table, key, row),) = ws.receive()["commits"][0]["changes"]
@@ -183,7 +183,7 @@ def test_statements_of_one_read_see_one_state(sql: Sql) -> None:  # Q5
         writer.join()
 
 
-def test_a_read_waits_for_its_requested_version(sql: Sql) -> None:  # Q5
+def test_a_read_waits_for_its_requested_version(sql: Sql) -> None:  # K6
     sql.run("INSERT INTO note(id) VALUES ('gone')")
     sql.run("DELETE FROM note")
     version = sql.version()
@@ -201,7 +201,7 @@ def test_a_read_waits_for_its_requested_version(sql: Sql) -> None:  # Q5
     ]
 
 
-def test_a_version_with_a_snapshot_can_be_queried(sql: Sql) -> None:  # Q5
+def test_a_version_with_a_snapshot_can_be_queried(sql: Sql) -> None:  # H1
     sql.run("INSERT INTO note(id, text, any) VALUES ('a', 'before', 1.5)")
     published = sql.publish()
     sql.run("UPDATE note SET text = 'after'", "INSERT INTO note(id) VALUES ('b')")
@@ -214,7 +214,7 @@ def test_a_version_with_a_snapshot_can_be_queried(sql: Sql) -> None:  # Q5
     assert sql.rejected("SELECT * FROM _sharelite", at=published)[:2] == (403, "forbidden")
 
 
-def test_a_read_at_a_future_version_waits_for_it(sql: Sql, monkeypatch: pytest.MonkeyPatch) -> None:  # Q5
+def test_a_read_at_a_future_version_waits_for_it(sql: Sql, monkeypatch: pytest.MonkeyPatch) -> None:  # K6
     monkeypatch.setattr("sharelite.project.sql.project_sql.VERSION_WAIT_SECONDS", 60.0)
     version = sql.version()
     later = threading.Timer(0.1, lambda: sql.run("INSERT INTO note(id) VALUES ('a')"))
@@ -226,7 +226,7 @@ def test_a_read_at_a_future_version_waits_for_it(sql: Sql, monkeypatch: pytest.M
 
 
 @pytest.mark.parametrize("of_snapshot", [True, False])
-def test_a_slow_reader_delays_neither_snapshots_nor_writes(sql: Sql, of_snapshot: bool) -> None:  # Q5
+def test_a_slow_reader_delays_neither_snapshots_nor_writes(sql: Sql, of_snapshot: bool) -> None:
     sql.run("INSERT INTO note(id, text) " + COUNT + "SELECT 'n' || n, 'before' FROM c LIMIT 5000")
     at = {"at": sql.publish()} if of_snapshot else {}
     body = {"statements": ["SELECT a.id, b.text, hex(zeroblob(200)) FROM note a, note b LIMIT 30000"], **at}
@@ -241,7 +241,7 @@ def test_a_slow_reader_delays_neither_snapshots_nor_writes(sql: Sql, of_snapshot
     assert {row[1] for row in rows} == {"before"}
 
 
-def test_a_damaged_snapshot_is_reported_and_rebuilt(tmp_path: Path) -> None:  # Q5
+def test_a_damaged_snapshot_is_reported_and_rebuilt(tmp_path: Path) -> None:
     with ServerThread(tmp_path / "data") as server:
         sql = Sql(server)
         sql.run("INSERT INTO note(id, text) " + COUNT + "SELECT 'n' || n, hex(randomblob(9)) FROM c LIMIT 9999")
@@ -254,25 +254,25 @@ def test_a_damaged_snapshot_is_reported_and_rebuilt(tmp_path: Path) -> None:  # 
         assert sql.post("SELECT count(*) FROM note", at=again).json()["results"][0]["rows"] == [[10_000]]
 
 
-def test_rows_can_be_streamed_as_ndjson(sql: Sql) -> None:  # Q5
+def test_rows_can_be_streamed_as_ndjson(sql: Sql) -> None:
     head, *rows, tail = sql.lines(COUNT + "SELECT n, hex(zeroblob(400)) AS h FROM c LIMIT 30000")
     assert head == {"statement": 0, "version": sql.version(), "columns": ["n", "h"], "types": [None, None]}
     assert [row[0] for row in rows] == list(range(1, 30001)) and tail["rows"] == 30000
 
 
-def test_rows_that_exceed_the_limit_of_a_message_together_are_streamed(sql: Sql) -> None:  # Q5
+def test_rows_that_exceed_the_limit_of_a_message_together_are_streamed(sql: Sql) -> None:
     _, *rows, tail = sql.lines(COUNT + f"SELECT hex(zeroblob({MAX_MESSAGE_BYTES // 12})) FROM c LIMIT 8")
     assert [len(row[0]) for row in rows] == [MAX_MESSAGE_BYTES // 12 * 2] * 8 and tail["rows"] == 8
 
 
-def test_an_error_during_streaming_is_the_last_line(sql: Sql) -> None:  # Q5
+def test_an_error_during_streaming_is_the_last_line(sql: Sql) -> None:
     *_, last = sql.lines("SELECT 1", "SELECT abs(-9223372036854775808)")
     assert last["error"]["code"] == "failed" and last["error"]["errors"][0]["pointer"] == "/statements/1"
     answer = sql.post("SELEC", headers={"accept": "application/x-ndjson"})
     assert error(answer) == (400, "bad_request")
 
 
-def test_readers_read_and_editors_write(tmp_path: Path) -> None:  # Q6
+def test_readers_read_and_editors_write(tmp_path: Path) -> None:  # P3
     async def by_name(token: str | None, connection: HTTPConnection) -> Identity | None:
         return Identity(str(token), (("*", "reader" if token == "rita" else "owner"),))
 
@@ -297,7 +297,7 @@ def test_readers_read_and_editors_write(tmp_path: Path) -> None:  # Q6
      "PRAGMA temp_store_directory='x'", "PRAGMA foreign_keys=OFF",
      "PRAGMA database_list", "SELECT file FROM pragma_database_list"],
 )  # fmt: skip
-def test_a_forbidden_statement_names_the_reason(sql: Sql, text: str) -> None:  # Q7
+def test_a_forbidden_statement_names_the_reason(sql: Sql, text: str) -> None:  # Q6
     before = sql.version()
     status, code, message = sql.rejected(text)
     assert (status, code) in [(403, "forbidden"), (422, "failed")] and message
@@ -315,7 +315,7 @@ LONG = "hex(zeroblob(20000000))"
      "SELECT json_patch(json_group_object('a' || i, 1), json_group_object('b' || i, 1)) FROM n)"],
     ids=["trim", "instr", "like", "json_extract", "json_patch"],
 )  # fmt: skip
-def test_an_uninterruptible_read_is_killed(  # Q221
+def test_an_uninterruptible_read_is_killed(  # Q7
     sql: Sql, call: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("sharelite.sql.reads.TIMEOUT_SECONDS", 0.3)
@@ -331,7 +331,7 @@ def query_processes() -> list[int]:
     return [int(line.split()[0]) for line in found.stdout.splitlines() if "query_process" in line]
 
 
-def test_a_read_is_retried_if_its_process_was_killed(sql: Sql) -> None:  # Q221
+def test_a_read_is_retried_if_its_process_was_killed(sql: Sql) -> None:  # Q7
     with ThreadPoolExecutor(1) as pool:
         slow = pool.submit(sql.rows, COUNT.replace("FROM c)", "FROM c LIMIT 3000000)") + "SELECT max(n) FROM c")
         time.sleep(0.3)
@@ -341,14 +341,14 @@ def test_a_read_is_retried_if_its_process_was_killed(sql: Sql) -> None:  # Q221
 
 
 @pytest.mark.parametrize("text", ["BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT mutation", " /* x */ ; RELEASE mutation"])
-def test_transaction_statements_are_rejected_with_a_hint(sql: Sql, text: str) -> None:  # Q7
+def test_transaction_statements_are_rejected_with_a_hint(sql: Sql, text: str) -> None:  # Q6
     status, code, message = sql.rejected(text)
     assert (status, code) == (400, "bad_request") and "/transactions" in message
     assert sql.rejected("INSERT INTO note(id) VALUES ('a'); ROLLBACK")[:2] == (422, "failed")
     assert sql.rows("SELECT count(*) FROM note") == [[0]]
 
 
-def test_schema_reflection_queries_are_allowed(sql: Sql) -> None:  # Q7
+def test_schema_reflection_queries_are_allowed(sql: Sql) -> None:  # Q6
     assert ["note"] in sql.rows("SELECT name FROM sqlite_schema WHERE type='table'")
     assert sql.rows('PRAGMA main.table_xinfo("note")')[0][1:3] == ["id", "TEXT"]
     assert sql.rows("SELECT name FROM pragma_table_info('note')")[0] == ["id"]
@@ -358,12 +358,12 @@ def test_schema_reflection_queries_are_allowed(sql: Sql) -> None:  # Q7
 @pytest.mark.parametrize(
     "text", ["SELECT 1\0", "\0SELECT 1", "INSERT INTO note(id) VALUES ('a\0')", "CREATE TABLE t(a)\0"]
 )
-def test_sql_with_a_nul_character_is_rejected_with_its_position(sql: Sql, text: str) -> None:  # Q261
+def test_sql_with_a_nul_character_is_rejected_with_its_position(sql: Sql, text: str) -> None:
     status, code, message = sql.rejected(text)
     assert (status, code) == (422, "failed") and f"(position {text.index(chr(0)) + 1})" in message
 
 
-def test_each_sql_string_holds_one_statement(sql: Sql) -> None:  # Q7
+def test_each_sql_string_holds_one_statement(sql: Sql) -> None:  # Q6
     assert sql.rejected("SELECT 1; SELECT 2")[:2] == (422, "failed")
     assert sql.rows("SELECT 1 ; -- nothing more") == [[1]]
     assert sql.rejected("SELECT 1; /* more */ DELETE FROM note")[:2] == (422, "failed")
@@ -377,13 +377,13 @@ def test_each_sql_string_holds_one_statement(sql: Sql) -> None:  # Q7
      (COUNT + "SELECT n, hex(zeroblob(5000)) FROM c", "16 MiB"),
      (COUNT + "SELECT count(*) FROM (SELECT hex(randomblob(1000000)) a FROM c ORDER BY a)", "256 MiB")],
 )  # fmt: skip
-def test_an_oversized_request_names_the_limit(sql: Sql, text: str, limit: str) -> None:  # Q8
+def test_an_oversized_request_names_the_limit(sql: Sql, text: str, limit: str) -> None:  # Q7
     status, code, message = sql.rejected(text)
     assert (status, code) == (422, "over_budget") and limit in message
     assert sql.rows("SELECT 1") == [[1]]
 
 
-def test_concurrent_heavy_statements_share_a_memory_budget() -> None:  # Q8
+def test_concurrent_heavy_statements_share_a_memory_budget() -> None:  # Q7
     watch = Watchdog()
     watch._thread = threading.current_thread()  # Only this test runs the watch.
     first, second, third = [SqlGuard(apsw.Connection(":memory:"), watchdog=watch) for _ in range(3)]
@@ -407,7 +407,7 @@ def test_concurrent_heavy_statements_share_a_memory_budget() -> None:  # Q8
     ["INSERT INTO note(id, any) " + COUNT + "SELECT 'x' || n, n FROM c WHERE n < 0",
      "DELETE FROM note WHERE (" + COUNT + "SELECT sum(length(hex(randomblob(3000000)))) FROM c) = 0"],
 )  # fmt: skip
-def test_an_endless_write_is_interrupted(sql: Sql, text: str, monkeypatch: pytest.MonkeyPatch) -> None:  # Q8
+def test_an_endless_write_is_interrupted(sql: Sql, text: str, monkeypatch: pytest.MonkeyPatch) -> None:  # Q7
     monkeypatch.setattr("sharelite.sql.sql_guard.WRITE_SECONDS", 0.3)
     sql.run("INSERT INTO note(id) VALUES ('a')")
     status, code, message = sql.rejected(text)
@@ -416,7 +416,7 @@ def test_an_endless_write_is_interrupted(sql: Sql, text: str, monkeypatch: pytes
 
 
 @pytest.mark.parametrize("text", [COUNT + "SELECT max(n) FROM c", COUNT + "SELECT count(*) FROM c a, c b"])
-def test_an_endless_read_is_interrupted(sql: Sql, text: str, monkeypatch: pytest.MonkeyPatch) -> None:  # Q8
+def test_an_endless_read_is_interrupted(sql: Sql, text: str, monkeypatch: pytest.MonkeyPatch) -> None:  # Q7
     monkeypatch.setattr("sharelite.sql.reads.TIMEOUT_SECONDS", 0.3)
     status, code, message = sql.rejected(text)
     assert (status, code) == (422, "over_budget") and "0.3 s" in message
@@ -441,7 +441,7 @@ def test_invalid_parameters_are_reported(sql: Sql, sql_: str, params: Any) -> No
      ('WITH "insert" AS (VALUES(1)) DELETE FROM t', "write"), ("CREATE TABLE t(a)", "schema"), ("end", "transaction"),
      ("REPLACE INTO t VALUES(1)", "write"), ("(SELECT 1)", "write"), ("EXPLAIN DELETE FROM t", "read")],
 )  # fmt: skip
-def test_statements_are_classified_by_their_first_keyword(text: str, kind: str) -> None:  # Q3
+def test_statements_are_classified_by_their_first_keyword(text: str, kind: str) -> None:
     assert statement_kind.kind(text) == kind
 
 
@@ -453,5 +453,5 @@ def test_statements_are_classified_by_their_first_keyword(text: str, kind: str) 
      {"statements": [], "id": [1, 2]},
      {"statements": [{"sql": "x", "params": [[1]]}]}, {"statements": [], "id": [CLIENT, 1], "transaction": False}],
 )  # fmt: skip
-def test_an_invalid_request_is_reported(sql: Sql, body: Any) -> None:  # Q3
+def test_an_invalid_request_is_reported(sql: Sql, body: Any) -> None:
     assert error(sql.server.http.post(sql.address, json=body)) == (400, "bad_request")

@@ -41,7 +41,7 @@ def contract_after(*statements: str, contract: Contract | None = None) -> Contra
     return found
 
 
-def test_create_table_works_in_a_project_without_a_contract(server: ServerThread) -> None:  # Q17
+def test_create_table_works_in_a_project_without_a_contract(server: ServerThread) -> None:  # Q13
     created = server.http.post("/v1/projects", json={"name": "by sql"}).json()
     sql = Sql.__new__(Sql)
     sql.server = server
@@ -57,7 +57,7 @@ def test_create_table_works_in_a_project_without_a_contract(server: ServerThread
     assert sql.rejected("INSERT INTO person(id) VALUES (2)")[:2] == (422, "invalid")
 
 
-def test_columns_can_be_added_and_dropped(sql: Sql) -> None:  # Q17
+def test_columns_can_be_added_and_dropped(sql: Sql) -> None:  # Q13
     sql.run(PERSON)
     sql.run("INSERT INTO person(name) VALUES ('Ada')")
     sql.run("ALTER TABLE person ADD COLUMN city TEXT NOT NULL DEFAULT 'London'", "ALTER TABLE person DROP COLUMN born")
@@ -66,7 +66,7 @@ def test_columns_can_be_added_and_dropped(sql: Sql) -> None:  # Q17
     assert sql.rejected("SELECT * FROM person")[:2] == (422, "failed")
 
 
-def test_columns_keep_the_order_of_create_table(sql: Sql) -> None:  # C260
+def test_columns_keep_the_order_of_create_table(sql: Sql) -> None:  # C8
     sql.run(
         "CREATE TABLE price(amount TEXT, code TEXT PRIMARY KEY)",
         "CREATE TABLE part(n, b INT, a TEXT, PRIMARY KEY(a, b))",
@@ -78,7 +78,7 @@ def test_columns_keep_the_order_of_create_table(sql: Sql) -> None:  # C260
     assert sql.rows("SELECT a, b, n FROM part") == [["x", 2, 1.5]]
 
 
-def test_a_table_without_a_key_shows_only_its_declared_columns(sql: Sql) -> None:  # Q260
+def test_a_table_without_a_key_shows_only_its_declared_columns(sql: Sql) -> None:  # Q13
     sql.run("CREATE TABLE t(a, b)")
     sql.run("INSERT INTO t VALUES (1, 2)", "INSERT INTO t DEFAULT VALUES", "INSERT INTO t SELECT * FROM t WHERE a = 1")
     assert sql.rows("SELECT * FROM t") == [[1, 2], [None, None], [1, 2]]
@@ -89,7 +89,7 @@ def test_a_table_without_a_key_shows_only_its_declared_columns(sql: Sql) -> None
     assert [commit["changes"][0][:3] for commit in sql.commits() if commit["kind"] == "sql"][-1] == ["d", "t", [1]]
 
 
-def test_if_exists_and_if_not_exists_make_no_commit(sql: Sql) -> None:  # Q17
+def test_if_exists_and_if_not_exists_make_no_commit(sql: Sql) -> None:  # Q13
     sql.run(PERSON)
     before = sql.version()
     sql.run(PERSON.replace("TABLE", "TABLE IF NOT EXISTS"), "DROP INDEX IF EXISTS nowhere", "DROP TRIGGER IF EXISTS t")
@@ -97,7 +97,7 @@ def test_if_exists_and_if_not_exists_make_no_commit(sql: Sql) -> None:  # Q17
     assert sql.rejected(PERSON)[:2] == (422, "failed")
 
 
-def test_an_explicit_contract_is_not_changed(server: ServerThread) -> None:  # Q17
+def test_an_explicit_contract_is_not_changed(server: ServerThread) -> None:  # Q13
     sql = Sql(server, SCENE)
     status, code, message = sql.rejected("ALTER TABLE note ADD COLUMN colour TEXT")
     assert (status, code) == (409, "contract_explicit")
@@ -137,7 +137,7 @@ def test_an_explicit_contract_is_not_changed(server: ServerThread) -> None:  # Q
      ("CREATE TABLE sqlite_x(a)", "reserved"), ('DROP TABLE "_sharelite"', "no such table"),
      ('CREATE TABLE "t; DROP TABLE person"(id INTEGER PRIMARY KEY, "a"" TEXT); --" TEXT UNIQUE)', "")],
 )  # fmt: skip
-def test_unsupported_table_definitions_are_rejected(statement: str, fragment: str) -> None:  # Q17
+def test_unsupported_table_definitions_are_rejected(statement: str, fragment: str) -> None:  # Q13
     person = contract_after(PERSON)
     if not fragment:
         run_steps(apsw.Connection(":memory:"), create_steps(contract_after(statement, contract=person)))
@@ -146,35 +146,35 @@ def test_unsupported_table_definitions_are_rejected(statement: str, fragment: st
         contract_after(statement, contract=person)
 
 
-def test_a_column_may_be_called_generated_or_always() -> None:  # Q17
+def test_a_column_may_be_called_generated_or_always() -> None:  # Q13
     created = contract_after(
         "CREATE TABLE meter(id INTEGER PRIMARY KEY, generated REAL)", "ALTER TABLE meter ADD COLUMN always TEXT"
     )
     assert list(created.tables["meter"].types) == ["id", "generated", "always"]
 
 
-def test_a_table_with_rows_that_do_not_fit_is_not_changed(sql: Sql) -> None:  # Q17
+def test_a_table_with_rows_that_do_not_fit_is_not_changed(sql: Sql) -> None:  # Q13
     sql.run(PERSON)
     sql.run("INSERT INTO person(name) VALUES ('Ada'), ('Ada')")
     assert sql.rejected("CREATE UNIQUE INDEX by_name ON person(name)")[:2] == (422, "invalid")
     assert sql.rejected("ALTER TABLE person ADD COLUMN city TEXT NOT NULL")[:2] == (422, "invalid")
 
 
-def test_table_changes_need_a_separate_request(sql: Sql) -> None:  # Q17
+def test_table_changes_need_a_separate_request(sql: Sql) -> None:  # Q13
     assert sql.rejected(PERSON, "INSERT INTO person(name) VALUES ('Ada')")[:2] == (400, "bad_request")
     assert sql.rejected(PERSON, id=["c" * 32, 1])[:2] == (400, "bad_request")
     one, two = sql.run("CREATE TABLE t(a CHECK(1))", PERSON, transaction=False)
     assert one["error"]["code"] == "invalid" and two["affected"] == 0
 
 
-def test_a_rejected_table_change_says_that_earlier_ones_are_committed(sql: Sql) -> None:  # Q200
+def test_a_rejected_table_change_says_that_earlier_ones_are_committed(sql: Sql) -> None:  # Q4
     answer = sql.post(PERSON, "CREATE TABLE t(a CHECK(1))")
     assert answer.json()["error"]["errors"][0]["pointer"] == "/statements/1"
     assert "the statements before it are committed" in answer.json()["error"]["message"]
     assert sql.rows("SELECT count(*) FROM person") == [[0]]
 
 
-def test_references_keys_defaults_and_names_of_indexes_are_kept(sql: Sql) -> None:  # Q18
+def test_references_keys_defaults_and_names_of_indexes_are_kept(sql: Sql) -> None:  # Q13
     sql.run(
         "CREATE TABLE a(x TEXT, y INT, n NUMERIC(10, 2) DEFAULT -1, t TIMESTAMP DEFAULT CURRENT_TIMESTAMP, "
         "PRIMARY KEY(x, y))",
@@ -193,7 +193,7 @@ def test_references_keys_defaults_and_names_of_indexes_are_kept(sql: Sql) -> Non
     assert sql.rejected("DROP INDEX once")[:2] == (422, "failed")
 
 
-def test_added_columns_can_have_every_type_that_new_tables_can_have(sql: Sql) -> None:  # Q17, Q18
+def test_added_columns_can_have_every_type_that_new_tables_can_have(sql: Sql) -> None:  # Q13
     sql.run("CREATE TABLE t(id INTEGER PRIMARY KEY, a TEXT)", "CREATE TABLE s(id INTEGER PRIMARY KEY) STRICT")
     sql.run("INSERT INTO t VALUES (1, 'a')")
     types = ["VARCHAR(10)", "DECIMAL(10,2)", "BOOLEAN", "DATETIME", "JSON", ""]
@@ -204,7 +204,7 @@ def test_added_columns_can_have_every_type_that_new_tables_can_have(sql: Sql) ->
     assert sql.rejected("ALTER TABLE s ADD COLUMN c VARCHAR(10)")[:2] == (422, "failed")
 
 
-def test_autoincrement_keys_are_never_reused(tmp_path: Path) -> None:  # Q18
+def test_autoincrement_keys_are_never_reused(tmp_path: Path) -> None:  # Q13
     insert = {"sql": "INSERT INTO c(a) VALUES (?) RETURNING id", "many": [["x"], ["y"]]}
     with ServerThread(tmp_path / "data") as server:
         sql = Sql(server, empty_contract())
@@ -225,14 +225,14 @@ def test_autoincrement_keys_are_never_reused(tmp_path: Path) -> None:  # Q18
         assert "full" in sql.rejected("INSERT INTO c(a) VALUES ('none is left')")[2]
 
 
-def test_unsupported_defaults_are_rejected_with_a_reason(sql: Sql) -> None:  # Q18
+def test_unsupported_defaults_are_rejected_with_a_reason(sql: Sql) -> None:  # Q13
     sql.run("CREATE TABLE d(id INTEGER PRIMARY KEY)")
     for default, reason in (("9223372036854775807", "lose digits"), ("1e999", "not a JSON number")):
         error = sql.rejected(f"ALTER TABLE d ADD COLUMN until INTEGER DEFAULT {default}")
         assert error[:2] == (422, "invalid") and f"DEFAULT {default}: " in error[2] and reason in error[2]
 
 
-def test_concurrent_table_changes_both_succeed(sql: Sql) -> None:  # Q17
+def test_concurrent_table_changes_both_succeed(sql: Sql) -> None:  # Q13
     with sql_socket(sql.server, sql.project) as ann, sql_socket(sql.server, sql.project) as bob:
         for each, name in ((ann, "a"), (bob, "b")):
             each.send("sql", statements=[f"CREATE TABLE {name}(id INTEGER PRIMARY KEY)"])
@@ -249,7 +249,7 @@ AUDIT = [
 ]
 
 
-def test_a_stored_trigger_runs_once_for_every_kind_of_write(sql: Sql) -> None:  # Q19
+def test_a_stored_trigger_runs_once_for_every_kind_of_write(sql: Sql) -> None:  # Q15
     sql.run(*AUDIT)
     with sql.server.open(sql.project) as ws:
         sql.run("INSERT INTO item(name) VALUES ('by sql')")
@@ -264,7 +264,7 @@ def test_a_stored_trigger_runs_once_for_every_kind_of_write(sql: Sql) -> None:  
     assert sql.rows("SELECT count(*) FROM audit") == [[2]]
 
 
-def test_triggers_and_references_follow_renames_and_old_names_can_be_used_again(sql: Sql) -> None:  # Q700
+def test_triggers_and_references_follow_renames_and_old_names_can_be_used_again(sql: Sql) -> None:  # Q13
     sql.run(*AUDIT, "CREATE TABLE part(item INT REFERENCES item ON DELETE CASCADE)", "CREATE INDEX i ON item(name)")
     sql.run("INSERT INTO item VALUES (1, 'a')", "INSERT INTO part VALUES (1)")
     sql.run(
@@ -280,7 +280,7 @@ def test_triggers_and_references_follow_renames_and_old_names_can_be_used_again(
     assert sql.rows("SELECT item FROM part") == []
 
 
-def test_a_rebuild_is_one_commit_that_loses_no_value(sql: Sql) -> None:  # Q701
+def test_a_rebuild_is_one_commit_that_loses_no_value(sql: Sql) -> None:  # Q14
     sql.run("CREATE TABLE t(id INTEGER PRIMARY KEY, size TEXT)")
     sql.run("INSERT INTO t VALUES (1, '12'), (2, 'large')")
     for definition in (
@@ -296,7 +296,7 @@ def test_a_rebuild_is_one_commit_that_loses_no_value(sql: Sql) -> None:  # Q701
     assert sql.version() == version + 1
 
 
-def test_a_rebuild_keeps_what_sql_cannot_say() -> None:  # Q701
+def test_a_rebuild_keeps_what_sql_cannot_say() -> None:  # Q14
     document = contract_after(PERSON).document
     document["properties"]["person"]["x-sql"]["fulltext"] = ["name"]
     document["properties"]["person"]["items"]["properties"]["name"]["maxLength"] = 9
@@ -307,7 +307,7 @@ def test_a_rebuild_keeps_what_sql_cannot_say() -> None:  # Q701
     assert changed.tables["person"].fulltext == ("title",)
 
 
-def test_triggers_are_kept_when_tables_change(sql: Sql) -> None:  # Q19
+def test_triggers_are_kept_when_tables_change(sql: Sql) -> None:  # Q15
     sql.run(*AUDIT)
     sql.run("ALTER TABLE audit ADD COLUMN by TEXT DEFAULT 'x'", "ALTER TABLE item ADD COLUMN size INT")
     sql.run("INSERT INTO item(name) VALUES ('a')")
@@ -323,14 +323,14 @@ def test_triggers_are_kept_when_tables_change(sql: Sql) -> None:  # Q19
      "INSERT INTO audit(what) SELECT pgno FROM sqlite_dbpage",
      "SELECT load_extension('x')"],
 )  # fmt: skip
-def test_a_trigger_has_the_same_rights_as_sql(sql: Sql, body: str) -> None:  # Q19
+def test_a_trigger_has_the_same_rights_as_sql(sql: Sql, body: str) -> None:  # Q15
     sql.run(*AUDIT[:2])
     status, code, _ = sql.rejected(f"CREATE TRIGGER bad AFTER INSERT ON item BEGIN {body}; END")
     assert (status, code) in [(403, "forbidden"), (422, "failed"), (422, "invalid")]
     assert sql.run("INSERT INTO item(name) VALUES ('a')")
 
 
-def test_an_endless_trigger_is_interrupted(sql: Sql, monkeypatch: pytest.MonkeyPatch) -> None:  # Q19
+def test_an_endless_trigger_is_interrupted(sql: Sql, monkeypatch: pytest.MonkeyPatch) -> None:  # Q15
     monkeypatch.setattr("sharelite.sql.sql_guard.WRITE_SECONDS", 0.5)
     sql.run(*AUDIT[:2])
     sql.run("CREATE TRIGGER long AFTER INSERT ON item BEGIN INSERT INTO audit(what) WITH RECURSIVE c(n) AS "
@@ -341,7 +341,7 @@ def test_an_endless_trigger_is_interrupted(sql: Sql, monkeypatch: pytest.MonkeyP
     assert sql.rows("SELECT count(*) FROM item") == [[0]]
 
 
-def test_a_trigger_can_reject_with_its_own_message(sql: Sql) -> None:  # Q19
+def test_a_trigger_can_reject_with_its_own_message(sql: Sql) -> None:  # Q15
     sql.run(*AUDIT[:2])
     sql.run("CREATE TRIGGER no BEFORE DELETE ON item BEGIN SELECT raise(ABORT, 'items stay'); END")
     sql.run("INSERT INTO item(name) VALUES ('a')")
@@ -349,7 +349,7 @@ def test_a_trigger_can_reject_with_its_own_message(sql: Sql) -> None:  # Q19
     assert (status, code) == (422, "invalid") and "items stay" in message
 
 
-def test_a_restart_keeps_tables_and_triggers(tmp_path: Path) -> None:  # Q19
+def test_a_restart_keeps_tables_and_triggers(tmp_path: Path) -> None:  # Q15
     with ServerThread(tmp_path / "data") as server:
         sql = Sql(server, empty_contract())
         sql.run(*AUDIT)
@@ -365,7 +365,7 @@ def kinds(contract: Contract) -> dict[str, Any]:
     return {name: column.type for table in contract.tables.values() for name, column in table.columns.items()}
 
 
-def test_declared_types_are_mapped_to_contract_types() -> None:  # Q18
+def test_declared_types_are_mapped_to_contract_types() -> None:  # Q13
     contract = contract_after(
         "CREATE TABLE t(id BIGINT PRIMARY KEY, a NVARCHAR(5), b DOUBLE, c BLOB, d DATETIME, e INT, f BOOLEAN)"
     )
@@ -374,7 +374,7 @@ def test_declared_types_are_mapped_to_contract_types() -> None:  # Q18
     }  # fmt: skip
 
 
-def test_values_in_a_decimal_column_are_those_of_sqlite(sql: Sql) -> None:  # Q330
+def test_values_in_a_decimal_column_are_those_of_sqlite(sql: Sql) -> None:
     sqlite = apsw.Connection(":memory:")
     statements = [
         "CREATE TABLE price(id INTEGER PRIMARY KEY, amount DECIMAL(10,2), day DATE)",

@@ -1,4 +1,4 @@
-"""Stored triggers run as in any SQLite file; if one fails, the mutation is rejected (SPEC Q19)."""
+"""Stored triggers run as in any SQLite file; if one fails, the mutation is rejected (SPEC Q15)."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
 )
 def test_a_failing_trigger_rejects_its_mutation(
     server: ServerThread, trigger: str, change: object, message: str
-) -> None:  # Q19, M3
+) -> None:  # Q15, M2
     project = server.http.post("/v1/projects", json={"name": server.new_name()}).json()["id"]
     at = f"/v1/projects/{project}"
     request = {"statements": [TABLE, f"CREATE TRIGGER t {trigger}"]}
@@ -45,7 +45,7 @@ def test_a_failing_trigger_rejects_its_mutation(
 
 
 @pytest.mark.parametrize("when", ["", "WHEN NEW.at IS OLD.at "])
-def test_a_trigger_does_not_fire_itself(server: ServerThread, when: str) -> None:  # Q19
+def test_a_trigger_does_not_fire_itself(server: ServerThread, when: str) -> None:  # Q15
     """As in any SQLite file. Rows that REPLACE deletes are captured nevertheless."""
     project = server.http.post("/v1/projects", json={"name": server.new_name()}).json()["id"]
     at = f"/v1/projects/{project}"

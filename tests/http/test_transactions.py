@@ -135,7 +135,7 @@ def test_commit_and_rollback_statements_are_rejected(server: ServerThread, proje
         assert ann.commit()["changed"]
 
 
-def test_last_insert_rowid_works_in_a_transaction(server: ServerThread) -> None:  # Q23
+def test_last_insert_rowid_works_in_a_transaction(server: ServerThread) -> None:
     project = server.http.post("/v1/projects", json={"name": secrets.token_hex(8)}).json()["id"]
     with sql_socket(server, project) as ann:
         ann.run("CREATE TABLE a(id INTEGER PRIMARY KEY, other INTEGER)")
@@ -197,7 +197,7 @@ def test_a_statement_that_rolls_back_the_transaction_is_reported(server: ServerT
         assert ids(ann) == ["c"]
 
 
-def test_a_commit_that_breaks_the_contract_names_the_row(server: ServerThread, project: str) -> None:  # Q12
+def test_a_commit_that_breaks_the_contract_names_the_row(server: ServerThread, project: str) -> None:  # Q9
     with sql_socket(server, project) as ann:
         ann.begin()
         ann.run(INSERT, "a")
@@ -214,7 +214,7 @@ def test_a_commit_that_breaks_the_contract_names_the_row(server: ServerThread, p
         assert rejected(ann, "commit", id=[CLIENT, 2]).code == "reference"
 
 
-def test_a_repeated_commit_has_one_effect(server: ServerThread, project: str) -> None:  # Q12
+def test_a_repeated_commit_has_one_effect(server: ServerThread, project: str) -> None:  # Q9
     with sql_socket(server, project) as ann:
         transaction = ann.begin()["transaction"]
         ann.run(INSERT, "a")
@@ -226,7 +226,7 @@ def test_a_repeated_commit_has_one_effect(server: ServerThread, project: str) ->
         assert ids(again) == ["a"]
 
 
-def test_a_commit_that_never_arrived_is_reported_as_not_committed(server: ServerThread, project: str) -> None:  # Q12
+def test_a_commit_that_never_arrived_is_reported_as_not_committed(server: ServerThread, project: str) -> None:  # Q9
     with sql_socket(server, project) as ann:
         transaction = ann.begin()["transaction"]
         ann.run(INSERT, "a")
@@ -239,7 +239,7 @@ def test_a_commit_that_never_arrived_is_reported_as_not_committed(server: Server
 
 def test_a_read_only_transaction_commits_without_an_id_during_other_writes(
     server: ServerThread, project: str
-) -> None:  # Q12
+) -> None:  # Q9
     with sql_socket(server, project) as ann, sql_socket(server, project) as bob:
         bob.begin("immediate")
         ann.begin()
@@ -248,7 +248,7 @@ def test_a_read_only_transaction_commits_without_an_id_during_other_writes(
         assert bob.commit()["changed"]
 
 
-def test_a_commit_without_changes_consumes_its_id(server: ServerThread, project: str) -> None:  # Q12
+def test_a_commit_without_changes_consumes_its_id(server: ServerThread, project: str) -> None:  # Q9
     with sql_socket(server, project) as ann:
         ann.begin()
         assert not ann.commit(id=[CLIENT, 1])["changed"]
@@ -259,7 +259,7 @@ def test_a_commit_without_changes_consumes_its_id(server: ServerThread, project:
 
 def test_an_idle_transaction_is_rolled_back(
     server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
-) -> None:  # Q13
+) -> None:  # Q12
     monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(0.2, 5.0))
     with sql_socket(server, project) as ann, server.open(project) as ws:
         ann.begin()
@@ -274,7 +274,7 @@ def test_an_idle_transaction_is_rolled_back(
 
 def test_a_transaction_above_its_time_limit_is_rolled_back(
     server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
-) -> None:  # Q13
+) -> None:  # Q12
     monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(0.3, 0.5))
     with sql_socket(server, project) as ann:
         ann.begin("immediate")
@@ -287,7 +287,7 @@ def test_a_transaction_above_its_time_limit_is_rolled_back(
 
 def test_a_late_commit_reports_the_expired_lease(
     server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
-) -> None:  # Q13
+) -> None:  # Q12
     monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(0.2, 30.0))
     with sql_socket(server, project) as ann, sql_socket(server, project) as bob:
         ann.begin("immediate")
@@ -300,7 +300,7 @@ def test_a_late_commit_reports_the_expired_lease(
 
 def test_a_long_statement_ends_with_the_lease(
     server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
-) -> None:  # Q13
+) -> None:  # Q12
     monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(0.3, 0.5))
     with sql_socket(server, project) as ann:
         ann.begin("immediate")
@@ -311,7 +311,7 @@ def test_a_long_statement_ends_with_the_lease(
 
 def test_a_long_read_transaction_expires(
     server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
-) -> None:  # Q13
+) -> None:  # Q12
     monkeypatch.setattr("sharelite.project.sql.interactive_transactions.READING", LeaseTerms(0.2, 5.0))
     with sql_socket(server, project) as ann:
         ann.begin()
@@ -320,7 +320,7 @@ def test_a_long_read_transaction_expires(
         assert fails(ann, "SELECT 1").code == "lease_expired"
 
 
-def test_each_statement_renews_the_lease() -> None:  # Q13
+def test_each_statement_renews_the_lease() -> None:  # Q12
     lease = Lease(100.0, READING)
     lease.begin(100.0, LeaseTerms(2.0, 10.0))
     lease.touch(101.5)
@@ -337,7 +337,7 @@ def endless_leases(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_a_connection_that_ends_rolls_back_at_once(
     server: ServerThread, project: str, endless_leases: None
-) -> None:  # Q13
+) -> None:  # Q12
     with sql_socket(server, project) as bob:
         with sql_socket(server, project) as ann:
             ann.begin()
@@ -351,7 +351,7 @@ def test_a_connection_that_ends_rolls_back_at_once(
 )
 def test_a_connection_that_ends_in_a_request_does_not_stop_the_project(
     server: ServerThread, project: str, endless_leases: None, message: dict[str, Any]
-) -> None:  # Q13
+) -> None:  # Q12
     for number in range(20):
         with sql_socket(server, project) as ann:
             ann.send(**message)
@@ -362,7 +362,7 @@ def test_a_connection_that_ends_in_a_request_does_not_stop_the_project(
 
 def test_a_connection_that_ends_in_a_statement_ends_the_statement(
     server: ServerThread, project: str, endless_leases: None
-) -> None:  # Q13
+) -> None:  # Q12
     with sql_socket(server, project) as bob:
         with sql_socket(server, project) as ann:
             ann.begin("immediate")
@@ -371,7 +371,7 @@ def test_a_connection_that_ends_in_a_statement_ends_the_statement(
         assert ids(bob) == ["b"]
 
 
-def test_transactions_that_wait_for_each_other_do_not_deadlock(server: ServerThread, project: str) -> None:  # Q13
+def test_transactions_that_wait_for_each_other_do_not_deadlock(server: ServerThread, project: str) -> None:  # Q12
     found: list[str] = []
 
     def write(name: str) -> None:
@@ -395,7 +395,7 @@ def test_transactions_that_wait_for_each_other_do_not_deadlock(server: ServerThr
     assert sorted(found) == ["committed", "conflict"]
 
 
-def test_pushes_are_applied_between_transactions(server: ServerThread, project: str) -> None:  # Q14
+def test_pushes_are_applied_between_transactions(server: ServerThread, project: str) -> None:  # Q12
     stop = threading.Event()
 
     def write(name: str) -> None:
@@ -421,7 +421,7 @@ def test_pushes_are_applied_between_transactions(server: ServerThread, project: 
             writer.join(TIMEOUT)
 
 
-def test_a_transaction_over_http_from_begin_to_commit(server: ServerThread, project: str) -> None:  # Q15
+def test_a_transaction_over_http_from_begin_to_commit(server: ServerThread, project: str) -> None:
     created = server.http.post(f"/v1/projects/{project}/transactions", json={"mode": "deferred"})
     assert created.status_code == 201
     address = location(created)
@@ -437,7 +437,7 @@ def test_a_transaction_over_http_from_begin_to_commit(server: ServerThread, proj
     assert error(server.http.post(f"{address}/sql", json={"statements": ["SELECT 1"]})) == (410, "lease_expired")
 
 
-def test_a_transaction_over_http_is_rolled_back_and_forgotten(server: ServerThread, project: str) -> None:  # Q15
+def test_a_transaction_over_http_is_rolled_back_and_forgotten(server: ServerThread, project: str) -> None:
     address = location(server.http.post(f"/v1/projects/{project}/transactions", json={}))
     assert server.http.delete(address).status_code == 204 == server.http.delete(address).status_code
     assert error(server.http.post(f"{address}/commit", json={})) == (410, "lease_expired")
@@ -445,7 +445,7 @@ def test_a_transaction_over_http_is_rolled_back_and_forgotten(server: ServerThre
     assert error(server.http.delete(address.replace(project, create_project(server)))) == (410, "lease_expired")
 
 
-def test_a_rollback_over_http_interrupts_the_running_statement(server: ServerThread, project: str) -> None:  # Q13, Q15
+def test_a_rollback_over_http_interrupts_the_running_statement(server: ServerThread, project: str) -> None:  # Q12
     begin_response = server.http.post(f"/v1/projects/{project}/transactions", json={"mode": "immediate"})
     address = location(begin_response)
     answers: list[Any] = []
@@ -463,7 +463,7 @@ def test_a_rollback_over_http_interrupts_the_running_statement(server: ServerThr
 
 def test_transactions_over_http_are_limited_in_number(
     server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
-) -> None:  # Q15
+) -> None:
     monkeypatch.setattr("sharelite.project.sql.interactive_transactions.MAX_PER_CLIENT", 2)
     opened = [server.http.post(f"/v1/projects/{project}/transactions", json={}) for _ in range(3)]
     assert [answer.status_code for answer in opened] == [201, 201, 429]
@@ -472,7 +472,7 @@ def test_transactions_over_http_are_limited_in_number(
     assert server.http.post(f"/v1/projects/{project}/transactions", json={}).status_code == 201
 
 
-def test_a_project_that_is_deleted_ends_its_transactions(server: ServerThread) -> None:  # Q13
+def test_a_project_that_is_deleted_ends_its_transactions(server: ServerThread) -> None:  # Q12
     project = create_project(server)
     with sql_socket(server, project) as ann:
         ann.begin("immediate")
@@ -481,7 +481,7 @@ def test_a_project_that_is_deleted_ends_its_transactions(server: ServerThread) -
         assert ann.receive()["type"] == "goodbye"
 
 
-def test_a_server_shutdown_ends_its_transactions(tmp_path: Path) -> None:  # Q13
+def test_a_server_shutdown_ends_its_transactions(tmp_path: Path) -> None:  # Q12
     with ServerThread(tmp_path / "data") as server:
         project = create_project(server)
         with sql_socket(server, project) as ann:
@@ -490,7 +490,7 @@ def test_a_server_shutdown_ends_its_transactions(tmp_path: Path) -> None:  # Q13
             server.stop()
 
 
-def test_a_prepared_statement_is_run_by_its_number(server: ServerThread, project: str) -> None:  # Q16
+def test_a_prepared_statement_is_run_by_its_number(server: ServerThread, project: str) -> None:
     with sql_socket(server, project) as ann:
         created = ann.request("prepare", sql="SELECT id, size FROM note WHERE id = :id")
         assert (created["columns"], created["types"], created["names"], created["reads"]) == (
@@ -510,7 +510,7 @@ def test_a_prepared_statement_is_run_by_its_number(server: ServerThread, project
         assert rejected(ann, "prepare", sql="ATTACH 'x' AS y").code == "forbidden"
 
 
-def test_the_size_of_prepared_statements_is_limited(server: ServerThread, project: str) -> None:  # Q16
+def test_the_size_of_prepared_statements_is_limited(server: ServerThread, project: str) -> None:
     with sql_socket(server, project) as ann:
         large = [ann.request("prepare", sql=f"SELECT {number} --" + "x" * 1_000_000) for number in range(4)]
         assert rejected(ann, "prepare", sql="SELECT 5 --" + "x" * 1_000_000).code == "rate_limited"
@@ -518,7 +518,7 @@ def test_the_size_of_prepared_statements_is_limited(server: ServerThread, projec
         ann.request("prepare", sql="SELECT 5 --" + "x" * 1_000_000)
 
 
-def test_many_rows_are_sent_in_parts_before_the_response(server: ServerThread, project: str) -> None:  # Q16
+def test_many_rows_are_sent_in_parts_before_the_response(server: ServerThread, project: str) -> None:
     numbers = COUNT.format(200_000) + "SELECT n, n * 0.5 FROM c"
     with sql_socket(server, project) as ann:
         assert [row[0] for row in ann.run(numbers)] == list(range(1, 200_001))
@@ -527,15 +527,13 @@ def test_many_rows_are_sent_in_parts_before_the_response(server: ServerThread, p
 
 
 @pytest.mark.parametrize("first", ["{}", "[", '{"type":"sql","n":1}', '{"type":"hello","protocol":2}', b"x"])
-def test_a_first_message_other_than_hello_ends_the_connection(
-    server: ServerThread, project: str, first: Any
-) -> None:  # Q16
+def test_a_first_message_other_than_hello_ends_the_connection(server: ServerThread, project: str, first: Any) -> None:
     with connect(f"ws://127.0.0.1:{server.port}/v1/projects/{project}/sql") as socket:
         socket.send(first)
         assert '"goodbye"' in str(socket.recv(TIMEOUT))
 
 
-def test_an_unknown_message_is_an_error_and_the_connection_continues(server: ServerThread, project: str) -> None:  # Q16
+def test_an_unknown_message_is_an_error_and_the_connection_continues(server: ServerThread, project: str) -> None:
     with sql_socket(server, project) as ann:
         assert rejected(ann, "dance").code == "bad_request"
         assert rejected(ann, "sql", statements=1).code == "bad_request"

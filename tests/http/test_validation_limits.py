@@ -30,7 +30,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
         yield serving
 
 
-def test_a_large_value_is_checked_outside_the_server(server: ServerThread) -> None:  # C760
+def test_a_large_value_is_checked_outside_the_server(server: ServerThread) -> None:  # C6
     plan = HttpProject(server, contract(v=ELABORATE))
     plan.do(["i", "item", ["small"], {"v": "[0]"}])
     start = time.process_time()
@@ -45,7 +45,7 @@ def test_a_large_value_is_checked_outside_the_server(server: ServerThread) -> No
     assert plan.rows("SELECT id FROM item ORDER BY id") == [["a"], ["small"]]
 
 
-def test_errors_from_another_process_name_their_place(server: ServerThread) -> None:  # C760
+def test_errors_from_another_process_name_their_place(server: ServerThread) -> None:  # C6
     plan = HttpProject(server, contract(v=ELABORATE))
     change = ["i", "item", ["a"], {"v": json.dumps([0] * 500 + [7])}]
 
@@ -65,7 +65,7 @@ def test_errors_from_another_process_name_their_place(server: ServerThread) -> N
     ],
     ids=["patterns", "pattern of names", "default", "references"],
 )
-def test_an_expensive_contract_is_rejected(server: ServerThread, properties: Any, message: str) -> None:  # C761
+def test_an_expensive_contract_is_rejected(server: ServerThread, properties: Any, message: str) -> None:  # C1
     answer = server.http.post("/v1/projects", json={"name": server.new_name(), "contract": contract(**properties)})
 
     assert answer.status_code == 422 and message in answer.json()["error"]["message"]

@@ -98,7 +98,7 @@ def test_every_client_receives_all_commits_in_order(server: ServerThread, projec
         assert [versions(ws, 21) for ws in sockets] == [list(range(2, 22))] * 4
 
 
-def test_each_of_many_concurrent_pushes_gets_one_response(server: ServerThread, project: str) -> None:  # W4
+def test_each_of_many_concurrent_pushes_gets_one_response(server: ServerThread, project: str) -> None:  # W1
     with server.open(project) as ws:
         for number in range(600):
             if number % 3 == 2:
@@ -116,7 +116,7 @@ def test_each_of_many_concurrent_pushes_gets_one_response(server: ServerThread, 
 
 def test_a_push_with_a_lone_surrogate_is_rejected_and_the_next_one_accepted(
     server: ServerThread, project: str
-) -> None:  # W31
+) -> None:  # W1
     with server.open(project) as ws:
         ws.counter = 1
         ws.send("push", id=[ws.client, 1], changes=[], tag="renamed to \ud83d")
@@ -129,7 +129,7 @@ def test_a_push_with_a_lone_surrogate_is_rejected_and_the_next_one_accepted(
 
 def test_server_stops_reading_from_a_client_that_does_not_read_responses(
     server: ServerThread, project: str
-) -> None:  # W7
+) -> None:  # W9
     client = secrets.token_hex(16)
     with closing(raw(server)) as wire:
         wire.sendall(upgrade(server.port, project) + hello(client))
@@ -143,7 +143,7 @@ def test_server_stops_reading_from_a_client_that_does_not_read_responses(
     assert server.http.get(f"/v1/projects/{project}").json()["version"] == 3001
 
 
-def test_presence_and_signals_reach_other_clients(server: ServerThread, project: str) -> None:  # W8
+def test_presence_and_signals_reach_other_clients(server: ServerThread, project: str) -> None:  # W3
     with server.open(project) as ada:
         with server.open(project) as bob:
             bob.send("presence", state={"cursor": [1, 2]})
@@ -156,7 +156,7 @@ def test_presence_and_signals_reach_other_clients(server: ServerThread, project:
     assert server.http.get(f"/v1/projects/{project}/commits").json()["version"] == 1
 
 
-def test_a_reconnecting_client_replaces_its_older_socket(server: ServerThread, project: str) -> None:  # W2
+def test_a_reconnecting_client_replaces_its_older_socket(server: ServerThread, project: str) -> None:
     with server.open(project) as older:
         with server.open(project, client=older.client) as newer:
             assert (older.receive()["code"], older.closed()) == ("replaced", 1008)
@@ -164,7 +164,7 @@ def test_a_reconnecting_client_replaces_its_older_socket(server: ServerThread, p
             assert newer.receive()["type"] == "commits"
 
 
-def test_a_reset_names_the_snapshot_to_continue_from(server: ServerThread, project: str) -> None:  # W3, I10
+def test_a_reset_names_the_snapshot_to_continue_from(server: ServerThread, project: str) -> None:  # F2
     snapshot = server.http.get(f"/v1/projects/{project}/snapshot").json()
     with server.open(project, cursor=99) as ws:
         named = ws.receive()["snapshot"]
@@ -173,7 +173,7 @@ def test_a_reset_names_the_snapshot_to_continue_from(server: ServerThread, proje
         assert len(content) == snapshot["size"]
 
 
-def test_the_socket_accepts_another_hello_after_a_reset(server: ServerThread, project: str) -> None:  # W3
+def test_the_socket_accepts_another_hello_after_a_reset(server: ServerThread, project: str) -> None:  # F2
     with server.open(project, cursor=1, epoch="f" * 32) as ws:
         assert ws.receive()["type"] == "reset"
         ws.push("a", text="x")
@@ -183,7 +183,7 @@ def test_the_socket_accepts_another_hello_after_a_reset(server: ServerThread, pr
         assert versions(ws, 2) == [2]
 
 
-def test_a_new_token_after_a_reset_does_not_restart_the_feed(server: ServerThread, project: str) -> None:  # F1, P5
+def test_a_new_token_after_a_reset_does_not_restart_the_feed(server: ServerThread, project: str) -> None:  # F1, P8
     with server.open(project, cursor=99) as ws:
         assert ws.receive()["type"] == "reset"
         ws.send("auth", token="new")
@@ -191,7 +191,7 @@ def test_a_new_token_after_a_reset_does_not_restart_the_feed(server: ServerThrea
         assert ws.receive()["type"] == "pong"
 
 
-def test_a_large_commit_is_sent_in_parts(server: ServerThread, project: str) -> None:  # F6
+def test_a_large_commit_is_sent_in_parts(server: ServerThread, project: str) -> None:  # F1
     with server.open(project) as ws:
         store(server, project, "ä" * 700_000)
         first = ws.receive()
@@ -202,13 +202,13 @@ def test_a_large_commit_is_sent_in_parts(server: ServerThread, project: str) -> 
         assert versions(ws, 3) == [3]
 
 
-def test_a_client_behind_the_in_memory_tail_is_served_from_the_log(server: ServerThread, project: str) -> None:  # F4
+def test_a_client_behind_the_in_memory_tail_is_served_from_the_log(server: ServerThread, project: str) -> None:  # F1
     last = [store(server, project, str(number % 10) * 300_000) for number in range(20)][-1]
     with server.open(project, cursor=1) as ws:
         assert versions(ws, last) == list(range(2, last + 1))
 
 
-def test_sockets_of_one_user_are_limited(tmp_path: Path) -> None:  # W7
+def test_sockets_of_one_user_are_limited(tmp_path: Path) -> None:  # W9
     with ServerThread(tmp_path / "data", limits=Limits(sockets_per_user=2)) as server:
         project = server.project()
         with server.open(project), server.open(project):
@@ -218,7 +218,7 @@ def test_sockets_of_one_user_are_limited(tmp_path: Path) -> None:  # W7
             assert again.welcome["type"] == "welcome"
 
 
-def test_a_client_that_never_reads_is_disconnected_without_delaying_others(tmp_path: Path) -> None:  # W24
+def test_a_client_that_never_reads_is_disconnected_without_delaying_others(tmp_path: Path) -> None:  # W10
     with ServerThread(tmp_path / "data", limits=Limits(slow_seconds=1.0)) as server, closing(raw(server)) as non_reader:
         project = server.project()
         non_reader.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
@@ -233,7 +233,7 @@ def test_a_client_that_never_reads_is_disconnected_without_delaying_others(tmp_p
             assert ws.receive()["type"] == "pong"
 
 
-def test_a_client_without_hello_is_disconnected(tmp_path: Path) -> None:  # W2
+def test_a_client_without_hello_is_disconnected(tmp_path: Path) -> None:  # W5
     with ServerThread(tmp_path / "data", limits=Limits(hello_seconds=0.2)) as server, closing(raw(server)) as wire:
         wire.sendall(upgrade(server.port, server.project()))
         assert b"no_hello" in read_all(wire, b"no_hello")
@@ -254,7 +254,7 @@ FLOODS: dict[str, tuple[bytes, int]] = {
 @pytest.mark.parametrize("flood", FLOODS)
 def test_a_flood_of_messages_ends_only_its_own_connection(
     server: ServerThread, project: str, flood: str
-) -> None:  # W24
+) -> None:  # W10
     bytes_, code = FLOODS[flood]
     with closing(open_socket(server, project)) as wire, server.open(project) as ws:
         try:
@@ -267,20 +267,20 @@ def test_a_flood_of_messages_ends_only_its_own_connection(
         assert received == b"" or code.to_bytes(2, "big") in received
 
 
-def test_request_headers_are_rejected_after_32_kib(server: ServerThread) -> None:  # W24
+def test_request_headers_are_rejected_after_32_kib(server: ServerThread) -> None:  # W10
     with closing(raw(server)) as wire:
         wire.sendall(b"GET /healthz HTTP/1.1\r\nhost: localhost\r\nx: " + b"x" * 32 * 1024)
         answer = read_all(wire)
         assert answer.startswith(b"HTTP/1.1 431 ") and b'"code":"too_large"' in answer
 
 
-def test_many_small_headers_count_toward_the_header_limit(server: ServerThread) -> None:  # W24
+def test_many_small_headers_count_toward_the_header_limit(server: ServerThread) -> None:  # W10
     with closing(raw(server)) as wire:
         wire.sendall(b"GET /healthz HTTP/1.1\r\nhost: localhost\r\n" + b"x: y\r\n" * 6000 + b"\r\n")
         assert read_all(wire).startswith(b"HTTP/1.1 431 ")
 
 
-def test_non_http_bytes_get_a_400_response(server: ServerThread) -> None:  # W15
+def test_non_http_bytes_get_a_400_response(server: ServerThread) -> None:  # W7
     with closing(raw(server)) as wire:
         wire.sendall(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n\r\n")
         answer = read_all(wire)
@@ -289,14 +289,14 @@ def test_non_http_bytes_get_a_400_response(server: ServerThread) -> None:  # W15
 
 def test_a_request_without_complete_headers_times_out(
     server: ServerThread, monkeypatch: pytest.MonkeyPatch
-) -> None:  # W24
+) -> None:  # W10
     monkeypatch.setattr(http_server, "HEAD_SECONDS", 0.2)
     with closing(raw(server)) as silent, closing(raw(server)) as slow:
         slow.sendall(b"GET / HTTP/1.1\r\nhost:")
         assert (read_all(silent), read_all(slow)) == (b"", b"")
 
 
-def test_unread_response_is_discarded_after_the_time_limit(  # W24
+def test_unread_response_is_discarded_after_the_time_limit(  # W10
     server: ServerThread, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(http_server, "UNREAD_SECONDS", 0.2)
@@ -314,7 +314,7 @@ def test_unread_response_is_discarded_after_the_time_limit(  # W24
         assert first_bytes + len(read_all(unread)) < 14_000_000
 
 
-def test_a_request_body_that_arrives_too_slowly_times_out(tmp_path: Path) -> None:  # W16
+def test_a_request_body_that_arrives_too_slowly_times_out(tmp_path: Path) -> None:  # W10
     with ServerThread(tmp_path / "data", limits=Limits(body_seconds=0.3)) as server, closing(raw(server)) as wire:
         head = b"POST /v1/projects HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n"
         wire.sendall(head + b"content-length: 1000\r\n\r\n{")
@@ -322,13 +322,13 @@ def test_a_request_body_that_arrives_too_slowly_times_out(tmp_path: Path) -> Non
         assert answer.startswith(b"HTTP/1.1 408 ") and b'"code":"timeout"' in answer
 
 
-def test_a_websocket_upgrade_of_an_unknown_path_gets_404(server: ServerThread) -> None:  # W15
+def test_a_websocket_upgrade_of_an_unknown_path_gets_404(server: ServerThread) -> None:  # W7
     with closing(raw(server)) as wire:
         wire.sendall(upgrade(server.port, "a/b"))
         assert read_all(wire).startswith(b"HTTP/1.1 404 ")
 
 
-def test_closed_sockets_leave_the_metrics_and_the_user_list(server: ServerThread, project: str) -> None:  # W17
+def test_closed_sockets_leave_the_metrics_and_the_user_list(server: ServerThread, project: str) -> None:  # W12
     before = count(server, "sharelite_sockets")
     with server.open(project), server.open(project):
         assert count(server, "sharelite_sockets") == before + 2
@@ -337,7 +337,7 @@ def test_closed_sockets_leave_the_metrics_and_the_user_list(server: ServerThread
     assert server.http.get(f"/v1/projects/{project}").json()["users"] == []
 
 
-def test_a_project_closes_when_its_last_client_has_left(tmp_path: Path) -> None:  # L19
+def test_a_project_closes_when_its_last_client_has_left(tmp_path: Path) -> None:  # L15
     with ServerThread(tmp_path / "data", limits=Limits(idle_seconds=0.05)) as server:
         project = server.project()
         address = f"/v1/projects/{project}/commits"
@@ -355,7 +355,7 @@ def test_a_project_closes_when_its_last_client_has_left(tmp_path: Path) -> None:
             assert versions(ws, 2) == [2]
 
 
-def test_projects_above_the_limit_are_unavailable_while_all_open_ones_are_in_use(tmp_path: Path) -> None:  # L20
+def test_projects_above_the_limit_are_unavailable_while_all_open_ones_are_in_use(tmp_path: Path) -> None:  # L15
     with ServerThread(tmp_path / "data", limits=Limits(open_projects=1)) as server:
         one = server.project()
         two = server.project()
@@ -368,7 +368,7 @@ def test_projects_above_the_limit_are_unavailable_while_all_open_ones_are_in_use
             assert ws.welcome["type"] == "welcome"
 
 
-def test_a_handshake_begun_before_a_project_stopped_does_not_affect_new_clients(tmp_path: Path) -> None:  # L22
+def test_a_handshake_begun_before_a_project_stopped_does_not_affect_new_clients(tmp_path: Path) -> None:
     with ServerThread(tmp_path / "data") as server:
         project = server.project()
         catalog = server.app.state.backend.catalog
@@ -394,7 +394,7 @@ def test_a_handshake_begun_before_a_project_stopped_does_not_affect_new_clients(
                 assert versions(ada, version) == [version]
 
 
-def test_clients_of_a_stopped_project_are_disconnected_and_can_resume(tmp_path: Path) -> None:  # L22
+def test_clients_of_a_stopped_project_are_disconnected_and_can_resume(tmp_path: Path) -> None:
     with ServerThread(tmp_path / "data") as server:
         project = server.project()
         with server.open(project) as ws, server.open(project) as other:

@@ -9,8 +9,6 @@ import pytest
 from tests.support.console_pages import run_page
 
 
-def test_the_page_shows_what_happens(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:  # C27, C51, C52, C270, C300
+def test_the_page_shows_what_happens(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # C9, C10, C11, C12
     shown, printed = run_page("docs/changing-the-contract.md", "trips.schema.json", tmp_path, monkeypatch)
     assert printed == shown

@@ -22,12 +22,12 @@ EXAMPLES = [
 ]
 
 
-def test_the_generated_part_is_up_to_date() -> None:  # C4
+def test_the_generated_part_is_up_to_date() -> None:
     assert PAGE.read_text() == updated(PAGE.read_text()), "run .venv/bin/python scripts/contract_reference.py"
 
 
 @pytest.mark.parametrize(("place", "example"), EXAMPLES)
-def test_the_sample_contract_accepts_each_example(place: str, example: str) -> None:  # C4
+def test_the_sample_contract_accepts_each_example(place: str, example: str) -> None:
     document: dict[str, Any] = deepcopy(SAMPLE)
     schema = document
     for step in place.split("/")[1:]:
@@ -36,7 +36,7 @@ def test_the_sample_contract_accepts_each_example(place: str, example: str) -> N
     Contract.parse(document)
 
 
-def test_each_type_has_the_column_that_the_page_names() -> None:  # C7
+def test_each_type_has_the_column_that_the_page_names() -> None:  # C3
     tables = Contract.parse(SAMPLE).tables
     shown = re.findall(r"\| `([\w.]+)` ([A-Z]+)[^|]* \| `sign/s1/", PAGE.read_text())
     assert len(shown) == 6
@@ -44,6 +44,6 @@ def test_each_type_has_the_column_that_the_page_names() -> None:  # C7
     assert {"sign", "route.stops", "settings"} <= tables.keys()
 
 
-def test_the_commands_print_what_the_page_shows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # C10, C27
+def test_the_commands_print_what_the_page_shows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # C4
     shown, printed = run_page("docs/contract.md", "map.schema.json", tmp_path, monkeypatch)
     assert printed == shown

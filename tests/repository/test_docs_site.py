@@ -30,7 +30,7 @@ def is_broken(link: str, page: Path) -> bool:
     return bool(url.fragment) and unquote(url.fragment) not in anchors(target)
 
 
-def test_every_link_leads_to_a_page_and_a_heading() -> None:  # W470
+def test_every_link_leads_to_a_page_and_a_heading() -> None:
     attribute = re.compile(r'<\w+ [^<>]*?(?:href|src)="([^"]+)"')
     links = {(page, link) for page in SITE.rglob("*.html") for link in attribute.findall(page.read_text("utf-8"))}
     assert links
@@ -47,14 +47,14 @@ def test_each_file_has_a_page_of_its_own() -> None:
     assert len(names) == len(set(names))
 
 
-def test_llms_txt_leads_to_markdown_pages() -> None:  # W470
+def test_llms_txt_leads_to_markdown_pages() -> None:
     links = re.findall(r"\]\((.+?)\)", (SITE / "llms.txt").read_text("utf-8"))
     assert "react.md" in links
     assert [link for link in links if not (SITE / link).read_text("utf-8").startswith("# ")] == []
     assert "](client-js.md)" in (SITE / "react.md").read_text("utf-8")
 
 
-def test_the_references_have_every_route_and_command() -> None:  # W470
+def test_the_references_have_every_route_and_command() -> None:
     routes = {f"### {route.method} {route.path}" for route in all_routes() if isinstance(route, ApiRoute)}
     assert routes <= set((SITE / "http.md").read_text("utf-8").splitlines())
     commands = {"### sharelite history rollback", *(f"## sharelite {name}" for name in COMMANDS)}

@@ -120,7 +120,7 @@ def test_the_commands_of_the_readme_work(server: RunningServer) -> None:
     }
 
 
-def test_the_documented_nginx_proxies_files_and_websockets(server: RunningServer, tmp_path: Path) -> None:  # J18
+def test_the_documented_nginx_proxies_files_and_websockets(server: RunningServer, tmp_path: Path) -> None:
     (location,) = fences("nginx")
     large = create_database(tmp_path / "large.db", "CREATE TABLE t(a); INSERT INTO t VALUES (zeroblob(2000000))")
     load = [sys.executable, "-m", "sharelite", "import", str(large), "--url"]
@@ -147,7 +147,7 @@ def test_the_request_of_the_readme_is_answered(server: RunningServer) -> None:
     assert status == 200 and answer["results"][0]["affected"] == 1 and answer["results"][1]["rows"] == [[1]]
 
 
-def test_the_search_example_of_the_readme_works(server: RunningServer) -> None:  # T3
+def test_the_search_example_of_the_readme_works(server: RunningServer) -> None:  # T2
     (address, answer) = next(block for block in fences("json") if block.startswith("GET")).split("\n", 1)
     project = server.create("search", "annotation")
     places = {"h": ("The harbour of Oslo", 10.7, 59.9), "r": ("Rome", 12.5, 41.9), "t": ("Turku", 22.3, 60.5)}

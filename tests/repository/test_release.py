@@ -37,6 +37,6 @@ def test_a_version_without_a_section_stops_the_release() -> None:
 
 
 @pytest.mark.parametrize("engine", ["sql.js", "@sqlite.org/sqlite-wasm"])
-def test_the_client_requires_the_exact_version_whose_wasm_file_it_contains(engine: str) -> None:  # S500
+def test_the_client_requires_the_exact_version_whose_wasm_file_it_contains(engine: str) -> None:  # G2
     required = json.loads((ROOT / "client-js/package.json").read_bytes())["dependencies"][engine]
     assert required == json.loads((ROOT / "node_modules" / engine / "package.json").read_bytes())["version"]

@@ -1,4 +1,4 @@
-"""Leaders that crash or are deposed at random, with mutations in flight (SPEC K51, K53)."""
+"""Leaders that crash or are deposed at random, with mutations in flight (SPEC K5)."""
 
 from __future__ import annotations
 
@@ -105,7 +105,7 @@ class Chaos:
 @pytest.mark.parametrize("seed", range(4))
 def test_acknowledged_mutations_survive_any_leader_failure(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int
-) -> None:  # K51, K53
+) -> None:  # K5
     monkeypatch.setattr(entries, "PART_BYTES", 1500)
     monkeypatch.setattr(proposal_batch, "TARGET_BYTES", 1500)
     with MemoryCluster("a", "b", "c").running() as memory:

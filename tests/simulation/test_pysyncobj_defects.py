@@ -179,7 +179,7 @@ def wants_vote(term: int) -> Message:
     return {"type": "request_vote", "term": term, "last_log_index": 9, "last_log_term": 9, "handed": False}
 
 
-def test_t1_a_vote_survives_a_power_loss(time: Time, tmp_path: Path) -> None:  # K18
+def test_t1_a_vote_survives_a_power_loss(time: Time, tmp_path: Path) -> None:  # K10
     stock = StockNode(journal=tmp_path / "journal")
     kept = shutil.copytree(tmp_path, tmp_path.parent / "kept")  # no sync follows: a power loss may leave just this
     stock.receive("b", wants_vote(5))
@@ -198,7 +198,7 @@ def test_t1_a_vote_survives_a_power_loss(time: Time, tmp_path: Path) -> None:  #
     assert (restarted.node.term, restarted.journal.vote) == (5, B)
 
 
-def test_t1b_a_torn_vote_is_detected(tmp_path: Path) -> None:  # K9
+def test_t1b_a_torn_vote_is_detected(tmp_path: Path) -> None:  # K17
     stock = StockNode(journal=tmp_path / "journal")
     stock.receive("b", wants_vote(5))
     meta = tmp_path / "journal.meta"
@@ -216,7 +216,7 @@ def test_t1b_a_torn_vote_is_detected(tmp_path: Path) -> None:  # K9
         OurNode(disk)
 
 
-def test_t2_a_peer_votes_once_and_non_members_never(time: Time) -> None:  # K18
+def test_t2_a_peer_votes_once_and_non_members_never(time: Time) -> None:  # K10
     stock = StockNode(others="bcde")
     stock._SyncObj__connectedNodes.add(StockPeer("b"))
     time.now += 5
@@ -232,7 +232,7 @@ def test_t2_a_peer_votes_once_and_non_members_never(time: Time) -> None:  # K18
     assert ours.node._isLeader()
 
 
-def test_t3_a_snapshot_commits_no_local_entry(time: Time) -> None:  # K12
+def test_t3_a_snapshot_commits_no_local_entry(time: Time) -> None:  # K1
     stock = StockNode()
     stock.receive("b", {**append(1, entries(2, 9, 1, b"\x00"), 1, 0, 1)})
     chunk = (b"part of a dump", True, False)
@@ -248,7 +248,7 @@ def test_t3_a_snapshot_commits_no_local_entry(time: Time) -> None:  # K12
     assert (ours.node.commit, ours.journal.last, ours.journal.snapshot.manifest) == (50, 50, b"m")
 
 
-def test_t4_a_crash_between_snapshot_and_trim_loses_nothing() -> None:  # K12
+def test_t4_a_crash_between_snapshot_and_trim_loses_nothing() -> None:  # K1
     stock = StockNode()
     for entry in entries(2, 20, 1, b"\x01"):
         stock.log.add(*entry)
@@ -278,7 +278,7 @@ class nothing:
         return None
 
 
-def test_t5_an_old_message_does_not_truncate_acknowledged_entries() -> None:  # K12
+def test_t5_an_old_message_does_not_truncate_acknowledged_entries() -> None:  # K1
     stock = StockNode()
     stock.receive("b", append(1, entries(2, 62, 1, b"\x01"), 1, 0, 62))
     stock.receive("b", append(1, [], 12, 1, 12))
@@ -292,14 +292,14 @@ def test_t5_an_old_message_does_not_truncate_acknowledged_entries() -> None:  # 
     assert [ack["next_node_idx"] for ack in ours.links.of("next_node_idx")] == [63, 13, 31]
 
 
-def test_t5_a_real_conflict_is_still_truncated() -> None:  # K12
+def test_t5_a_real_conflict_is_still_truncated() -> None:  # K1
     ours = OurNode()
     ours.follow(1, entries(2, 20, 1), commit=5)
     ours.follow(3, entries(10, 12, 3), prev=9, prev_term=1, commit=9)
     assert (ours.journal.last, ours.journal.last_term, ours.node.commit) == (12, 3, 9)
 
 
-def test_t6_an_acknowledgement_counts_in_its_own_term_only(time: Time) -> None:  # K12
+def test_t6_an_acknowledgement_counts_in_its_own_term_only(time: Time) -> None:  # K1
     stock = StockNode()
     stock._SyncObj__connectedNodes.add(StockPeer("b"))
     time.now += 5
@@ -325,7 +325,7 @@ def alone(stock: StockNode, time: Time) -> StockNode:
     return stock
 
 
-def test_t7_an_invalid_record_does_not_stop_replication(time: Time) -> None:  # K7
+def test_t7_an_invalid_record_does_not_stop_replication(time: Time) -> None:
     stock = alone(StockNode(others=""), time)
     stock.apply(-1)
     stock.doTick()
@@ -364,7 +364,7 @@ def test_t8_a_callback_that_raises_does_not_apply_twice(time: Time, tmp_path: Pa
         assert cluster.owners[0].payloads.count(b"once") == 1
 
 
-def test_t9_a_follower_rejects_proposals_at_once(time: Time) -> None:  # K2
+def test_t9_a_follower_rejects_proposals_at_once(time: Time) -> None:
     stock = StockNode()
     answered: list[Any] = []
     stock.receive("b", append(1, [], 1, 0, 1))
@@ -407,7 +407,7 @@ def test_t10_entries_of_any_size_arrive() -> None:  # K1
         assert len(ours.journal.entry(2)[0]) == size + 1
 
 
-def test_t11_a_first_entry_of_any_size_is_kept(tmp_path: Path) -> None:  # K8
+def test_t11_a_first_entry_of_any_size_is_kept(tmp_path: Path) -> None:  # K1
     """0.3.14 loses it; 0.3.17, the pinned version, does not."""
     StockNode(journal=tmp_path / "journal").log.add(b"\x01" * 20_000, 2, 0)
     ours = OurNode()
@@ -417,7 +417,7 @@ def test_t11_a_first_entry_of_any_size_is_kept(tmp_path: Path) -> None:  # K8
 
 def test_t12_a_kill_inside_compaction_leaves_the_old_or_the_new_log(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:  # K8
+) -> None:  # K1
     journal = pysyncobj.journal.FileJournal(str(tmp_path / "journal"))
     for index in range(1, 1001):
         journal.add(b"\x01", index, 1)
@@ -452,7 +452,7 @@ def test_t12_a_kill_inside_compaction_leaves_the_old_or_the_new_log(
         assert (again.base, again.last) in ((1, 40), (500, 500))
 
 
-def test_t13_nothing_is_acknowledged_before_it_is_synced(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:  # K8
+def test_t13_nothing_is_acknowledged_before_it_is_synced(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:  # K1
     synced: list[object] = []
     with monkeypatch.context() as patched:
         for name in ("fsync", "fdatasync"):
@@ -480,7 +480,7 @@ def test_a_leader_steps_down_for_a_higher_term(time: Time) -> None:  # K6
     assert (ours.node._isLeader(), ours.node.term, ours.journal.vote) == (False, 7, None)
 
 
-def test_lost_leadership_is_always_reported(time: Time) -> None:  # K3
+def test_lost_leadership_is_always_reported(time: Time) -> None:  # K1
     ours = OurNode()
     roles = RoleTracker(ours.node, DeliveryCursor(ours.node))
     ours.node.on_leadership_lost = roles.on_leadership_lost
@@ -505,7 +505,7 @@ def test_a_node_with_a_live_leader_does_not_vote(time: Time) -> None:  # K6
     assert len(ours.links.of("response_vote")) == 1
 
 
-def test_a_restarted_leader_ignores_its_old_clock(time: Time) -> None:  # K25
+def test_a_restarted_leader_ignores_its_old_clock(time: Time) -> None:  # K7
     """It would take its own earlier messages for messages from the future, and its lease would never end."""
     ours = OurNode()
     ours.receive(B, {**append(1, [], 1, 0, 1), "round": 5000.0})
@@ -528,7 +528,7 @@ class RecordingPoller(NullPoller):
         self.known = self._delivered[-1]
 
 
-def test_commits_are_delivered_before_waiting_for_messages(time: Time) -> None:  # K24
+def test_commits_are_delivered_before_waiting_for_messages(time: Time) -> None:
     ours = OurNode()
     delivered = [0]
     ours.lead(time)
@@ -538,7 +538,7 @@ def test_commits_are_delivered_before_waiting_for_messages(time: Time) -> None: 
     assert waits.known == ours.node.commit == ours.journal.last > 1
 
 
-def test_commit_notices_are_answered_only_on_a_mismatch() -> None:  # K24
+def test_commit_notices_are_answered_only_on_a_mismatch() -> None:
     ours = OurNode()
     ours.follow(1, entries(2, 3, 1))
     answers = len(ours.links.of("next_node_idx"))
@@ -550,13 +550,13 @@ def test_commit_notices_are_answered_only_on_a_mismatch() -> None:  # K24
     assert ours.links.of("next_node_idx")[answers:] != [] and ours.node.commit == 3
 
 
-def test_another_version_of_pysyncobj_is_rejected() -> None:  # K21
+def test_another_version_of_pysyncobj_is_rejected() -> None:
     pysyncobj_engine.check_version()
     with pytest.raises(UnsupportedPySyncObj, match="0.3.16 is installed"):
         pysyncobj_engine.check_version("0.3.16")
 
 
-def test_the_lease_clock_advances_during_suspend() -> None:  # K25
+def test_the_lease_clock_advances_during_suspend() -> None:  # K7
     script = """
 import time
 from sharelite.cluster.raft import pysyncobj_engine
@@ -568,7 +568,7 @@ print(pysyncobj_engine.now() - time.monotonic() > 99)
     assert found.stdout == "True\n"
 
 
-def test_a_raft_process_cannot_load_pickles() -> None:  # K21
+def test_a_raft_process_cannot_load_pickles() -> None:
     script = """
 from sharelite.cluster.raft import pysyncobj_engine
 pysyncobj_engine.disable_pickle()

@@ -24,7 +24,7 @@ def quiet() -> Iterator[None]:
 
 
 @pytest.mark.parametrize("part", [pytest.param(0, marks=pytest.mark.quick), *range(1, PARTS)])
-def test_simulated_faults_lose_no_acknowledged_entry(part: int) -> None:  # K12
+def test_simulated_faults_lose_no_acknowledged_entry(part: int) -> None:  # K1
     acked = crashes = 0
     for seed in range(part * SEEDS // PARTS, (part + 1) * SEEDS // PARTS):
         counts = World(seed).run().counts
@@ -35,12 +35,12 @@ def test_simulated_faults_lose_no_acknowledged_entry(part: int) -> None:  # K12
 
 @pytest.mark.long
 @pytest.mark.parametrize("part", range(100))
-def test_ten_thousand_simulations_lose_no_acknowledged_entry(part: int) -> None:  # K12
+def test_ten_thousand_simulations_lose_no_acknowledged_entry(part: int) -> None:  # K1
     for seed in range(SEEDS + part * 100, SEEDS + (part + 1) * 100):
         World(seed).run()
 
 
-def test_a_new_member_catches_up_over_slow_links() -> None:  # K12
+def test_a_new_member_catches_up_over_slow_links() -> None:  # K1
     """A regression: one of 10,000 worlds had not caught up 20 s after its faults, at 15 entries per round trip."""
     World(3980, drift=0.0).run()
 
@@ -153,7 +153,7 @@ def test_the_simulation_detects_each_missing_guard_rule(mutant: type[MessageGuar
     assert first_violation(Unguarded, **plan)
 
 
-def test_the_simulation_detects_excessive_clock_drift() -> None:  # K25
+def test_the_simulation_detects_excessive_clock_drift() -> None:  # K7
     """In all other worlds, a clock runs at most 1.22 times as fast as another."""
     assert "while the lease" in first_violation(RaftNode, drift=0.7, **{**CALM, "cut": 1.0, "load": 1.0})
 
@@ -199,7 +199,7 @@ def test_the_simulation_detects_defects_of_plain_pysyncobj(honest: bool) -> None
     )
 
 
-def test_the_lowest_retry_index_wins() -> None:  # K13
+def test_the_lowest_retry_index_wins() -> None:  # K10
     def back(index: int) -> Message:
         return {"next_node_idx": index, "reset": True, "success": False, "at": 1, "round": float(index)}
 

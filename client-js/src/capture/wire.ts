@@ -1,5 +1,5 @@
 /**
- * Encodes and decodes values, changes and commits for the network (SPEC W30).
+ * Encodes and decodes values, changes and commits for the network (docs/protocol.md).
  *
  * Input comes from other programs, so its format is always checked, and decoded rows have no prototype.
  */

@@ -176,7 +176,7 @@ function requiresValues({ properties }: Branch): boolean {
   });
 }
 
-/** An object that can be missing or null needs all its columns to be NULL then, and only then (SPEC C685). */
+/** An object that can be missing or null needs all its columns to be NULL then, and only then. */
 function columnsCanHold({ sparse, lists, leaves, schema }: Branch, isNullable: boolean): boolean {
   if (!sparse) return !isNullable;
   if (isNullable && (schema.default ?? null) !== null) return false;

@@ -54,7 +54,7 @@ export class SchemaResolver {
     return { ...found, schema: { ...found.schema, ...implied } };
   }
 
-  /** Like `resolve`, but a union of objects becomes one object with the properties of all of them (SPEC C688). */
+  /** Like `resolve`, but a union of objects becomes one object with the properties of all of them. */
   resolveRows(schema: Schema | boolean, pointer: string): ResolvedSchema {
     const found = this.resolve(schema, pointer);
     const keyword = unionKeyword(found.schema);

@@ -1,5 +1,5 @@
 /**
- * Decides which copy on the device belongs to a page (SPEC S720).
+ * Decides which copy on the device belongs to a page (SPEC B1).
  *
  * A copy belongs to the id and the epoch of a project, which are the same on all nodes. URLs and names change, so a copy
  * only remembers them, to be found without a network.
@@ -49,7 +49,7 @@ export async function chooseCopy(
   const moved = ofProject.find((copy) => copy.epoch === epoch || sharesUrl(copy, http));
   if (moved !== undefined) return { identity: { ...moved, addresses }, relatives: [], currentId: project };
 
-  // Windows that open at the same time choose the same name. It is taken if that copy has another project now (S377).
+  // Windows that open at the same time choose the same name. It is taken if that copy has another project now (SPEC B6).
   let folder = `${project} ${epoch}`;
   while (copies.some((copy) => copy.folder === folder)) folder += '+';
   return { identity: { folder, project, epoch, addresses }, relatives: ofProject, currentId: project };

@@ -1,4 +1,4 @@
-/** Keeps a newly deployed page from starting with the older contract of its copy on the device (SPEC S723). */
+/** Keeps a newly deployed page from starting with the older contract of its copy on the device (SPEC B4). */
 import type { OpenOptions, Store, Tree } from '../api.js';
 import { StoreError } from '../errors.js';
 import { sameTree } from '../reactive/difference.js';

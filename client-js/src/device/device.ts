@@ -164,7 +164,7 @@ export class Device implements RowSource, Journal {
     return opened;
   }
 
-  /** Whether the copy may be used with a connection of this user (SPEC S372). */
+  /** Whether the copy may be used with a connection of this user (SPEC B5). */
   accepts({ user = '' }: Identity): boolean {
     return user === this.copy.user || WITHOUT_LOGIN.includes(user);
   }

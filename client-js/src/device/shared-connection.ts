@@ -1,5 +1,5 @@
 /**
- * One connection to the server for all windows of a user (SPEC S410 to S414).
+ * One connection to the server for all windows of a user (SPEC B13, B14, B15).
  *
  * Every window first connects by itself, so the server checks its token and sends the commits that it lacks. One window
  * is the leader. As soon as another one has the same rows and rights and no unanswered mutation, it closes its socket

@@ -1,4 +1,4 @@
-/** Combines the presence states of a user's windows into the one that other users see (SPEC S413). */
+/** Combines the presence states of a user's windows into the one that other users see (SPEC B14). */
 import type { Tree } from '../api.js';
 import { isObject } from '../capture/wire.js';
 import { Throttle } from '../store/throttle.js';

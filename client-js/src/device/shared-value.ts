@@ -1,4 +1,4 @@
-/** State of the application that is the same in all windows of a user, but is not part of the project (SPEC S415). */
+/** State of the application that is the same in all windows of a user, but is not part of the project (SPEC B11). */
 import type { Store, Unsubscribe } from '../api.js';
 import { Callbacks } from '../callbacks.js';
 import { isNewer, type SharedRevision } from '../sync/revision.js';

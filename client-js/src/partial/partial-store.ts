@@ -1,5 +1,5 @@
 /**
- * An ordinary store that starts without rows and loads only those that are about to be edited (SPEC N5). The console
+ * An ordinary store that starts without rows and loads only those that are about to be edited (SPEC N1). The console
  * uses it for projects of any size.
  */
 import type { Key, OpenOptions, Store } from '../api.js';

@@ -1,4 +1,4 @@
-/** Shows values in the types that a page was written for (SPEC C304). */
+/** Shows values in the types that a page was written for (SPEC S18). */
 import { sha256 } from '@noble/hashes/sha2.js';
 import type { Store } from '../api.js';
 import { toHex } from '../capture/base64.js';

@@ -1,6 +1,6 @@
 /**
  * What the user may write: everything as an editor; as a reader, the listed places, such as `wall`, `wall.status` or
- * `comment@author` (SPEC P15 to P17). The server enforces these rights; the client checks them before sending.
+ * `comment@author` (SPEC P6, P7). The server enforces these rights; the client checks them before sending.
  */
 import type { ValidationError, Key, Status, Value } from '../api.js';
 import { idOf } from '../core/net-changes.js';

@@ -1,4 +1,4 @@
-/** Tells the edits of a user from the changes that an editor or Yjs makes by itself (SPEC Y625). */
+/** Tells the edits of a user from the changes that an editor or Yjs makes by itself (SPEC Z5). */
 import * as Y from 'yjs';
 
 /** A node that an editor removed because its schema does not allow it. */

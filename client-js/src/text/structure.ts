@@ -1,5 +1,5 @@
 /**
- * Decides which updates of a shared text are valid, and in which order they apply (SPEC Y4, Y5, Y624). Editors crash on
+ * Decides which updates of a shared text are valid, and in which order they apply (SPEC Y6, Z1). Editors crash on
  * content that they do not expect, so they never get it. server/project/text/text_structure.py has the same rules.
  */
 import * as Y from 'yjs';

@@ -1,4 +1,4 @@
-/** Finds attributes that an editor would remove when its user edits their node (SPEC Y744). */
+/** Finds attributes that an editor would remove when its user edits their node (SPEC Z5). */
 import * as Y from 'yjs';
 import type { DroppedNode } from './editor-updates.js';
 

@@ -1,4 +1,4 @@
-/** Lists typing that did not reach its text in `store.rejected`, in a form that users can read (SPEC Y5). */
+/** Lists typing that did not reach its text in `store.rejected`, in a form that users can read (SPEC Z1). */
 import * as Y from 'yjs';
 import type { Rejection, Store } from '../api.js';
 import { encodeKey } from '../capture/wire.js';

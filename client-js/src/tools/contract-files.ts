@@ -1,5 +1,5 @@
 /**
- * Reads contract files and bundles the files that they refer to into one document (SPEC C19). Never reads outside of
+ * Reads contract files and bundles the files that they refer to into one document (SPEC C2). Never reads outside of
  * the contract's folder.
  */
 import { existsSync, readFileSync, readdirSync, realpathSync, statSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * Generates TypeScript types for the trees of a contract, as the store returns them (SPEC C26).
+ * Generates TypeScript types for the trees of a contract, as the store returns them (SPEC G1).
  */
 import { sha256 } from '@noble/hashes/sha2.js';
 import { canonical } from '../contract/canonical.js';

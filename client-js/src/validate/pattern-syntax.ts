@@ -4,7 +4,7 @@ export interface TranslatedPattern {
   text: string;
   /** RE2 can look behind, but not ahead. A pattern with a lookahead is therefore reversed, and so must the text be. */
   isReversed: boolean;
-  /** The length up to which a text can match (SPEC C681). */
+  /** The length up to which a text can match (SPEC C6). */
   longestText: number;
 }
 

@@ -3,7 +3,7 @@
  * and alternatives (`anyOf`, `oneOf`, `not`) as one error, unless a tag selects one. It does not use eval, which pages
  * may forbid.
  *
- * It supports the keywords that contracts may use (SPEC C4) and ignores the descriptive ones.
+ * It supports the keywords that contracts may use (SPEC C1) and ignores the descriptive ones.
  */
 import type { Tree } from '../api.js';
 import { isObject } from '../capture/wire.js';
@@ -83,7 +83,7 @@ export class SchemaValidator {
       const candidates = (schemas as unknown[]).filter((schema) => !this.hasOtherTag(schema, value));
       if (candidates.length !== 1 || !isObject(value))
         return candidates.filter((schema) => !this.lacksRequired(schema, value) && this.fits(schema, value)).length;
-      // The errors of the only candidate say more than one about the union (SPEC C800).
+      // The errors of the only candidate say more than one about the union (SPEC M14).
       this.validate(candidates[0], value, at, found);
       return 1;
     };

@@ -12,7 +12,7 @@ const here = (path: string): string => fileURLToPath(new URL(path, import.meta.u
 const service = (files: Record<string, string>): ts.LanguageService =>
   languageService(new Map(Object.entries(files).map(([name, text]) => [here(name), text])));
 
-it('the types of the type tests match their contract (C26)', () => {
+it('the types of the type tests match their contract (G1)', () => {
   const { document, name } = readContractFile(here('../typed/scene.schema.json'));
   expect(readFileSync(here('../typed/scene.ts'), 'utf8')).toBe(typesOf(document, name));
 });
@@ -42,7 +42,7 @@ describe('an editor with TypeScript', () => {
   const text = START + CALLS.map(([call]) => `${call.replace('|', '')};\n`).join('');
   const editor = service({ 'probe.ts': text });
 
-  it.each(CALLS)('completes %s (S255)', (call, completions, before = '') => {
+  it.each(CALLS)('completes %s (G1)', (call, completions, before = '') => {
     const at = text.indexOf(call.replace('|', ''), START.length) + call.indexOf('|');
     const found = editor.getCompletionsAtPosition(here('probe.ts'), at, {});
     expect(found?.entries.map(({ name }) => name)).toEqual(
@@ -51,7 +51,7 @@ describe('an editor with TypeScript', () => {
   });
 });
 
-it('compiling 200 calls with a contract of 500 properties is fast (S255)', () => {
+it('compiling 200 calls with a contract of 500 properties is fast (G1)', () => {
   const type = { type: 'number', default: 0 };
   const properties = Object.fromEntries(Array.from({ length: 10 }, (_, at) => [`value${at}`, type]));
   const groups = Object.fromEntries(

@@ -1,5 +1,5 @@
 /**
- * An in-process server that speaks the wire protocol (SPEC W) over fake sockets. It validates a push by
+ * An in-process server that speaks the wire protocol (docs/protocol.md) over fake sockets. It validates a push by
  * running it on its own rows. Tests can also make it reject, stay silent, send wrong data, or disconnect.
  */
 import { encodeChange, keyText, type Json } from '../../src/capture/wire.js';

@@ -164,11 +164,11 @@ const BUGS: [string, Bug][] = [
 ];
 
 describe.each(ENGINES)('the capture on $name', (engine) => {
-  it(`replaying ${ROUNDS} rounds of random SQL forwards and backwards gives the same rows (S14)`, () => {
+  it(`replaying ${ROUNDS} rounds of random SQL forwards and backwards gives the same rows (S3)`, () => {
     expect(SEEDS.filter((seed) => !replays(engine, seed))).toEqual([]);
   });
 
-  it.each(BUGS)('the replay test detects the bug: %s (S14)', (_, bug) => {
+  it.each(BUGS)('the replay test detects the bug: %s (S3)', (_, bug) => {
     expect(SEEDS.some((seed) => !replays(engine, seed, bug))).toBe(true);
   });
 });

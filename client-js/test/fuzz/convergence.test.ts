@@ -80,7 +80,7 @@ function digestOf(file: Uint8Array): { rows: string; storedDigest: unknown; vers
 }
 
 it(
-  `every store has the server rows after ${ROUNDS} rounds of ${STEPS} steps with network failures and a killed server (S18)`,
+  `every store has the server rows after ${ROUNDS} rounds of ${STEPS} steps with network failures and a killed server (S1)`,
   async () => {
     const totals = { commits: 0, lost: 0, twice: 0, swapped: 0, rejected: 0 };
     for (let seed = 1; seed <= ROUNDS; seed++) {

@@ -127,7 +127,7 @@ function close({ clients, server }: ReturnType<typeof play>): void {
   server.db.close();
 }
 
-it('a row that a draft inserted again stays unchanged if an edit below it fails (S91, seed 1313960231)', () => {
+it('a row that a draft inserted again stays unchanged if an edit below it fails, seed 1313960231 (E5)', () => {
   const [file] = FILES;
   const [ann, bob] = ['ann', 'bob'].map((name, i) => new Client(name, ENGINES[i % ENGINES.length]!, file!));
   const server = new Server(ENGINES[0]!.open(file!));
@@ -145,7 +145,7 @@ it('a row that a draft inserted again stays unchanged if an edit below it fails 
 
 const RUNS = Number(process.env['FUZZ_RUNS'] ?? 60);
 
-it(`all stores converge to the server rows in ${RUNS} runs of up to 120 steps (S17)`, () => {
+it(`all stores converge to the server rows in ${RUNS} runs of up to 120 steps (S1)`, () => {
   const totals = { commits: 0, rejected: 0 };
   fc.assert(
     fc.property(fc.array(step, { maxLength: 120, size: 'max' }), fc.constantFrom(...FILES), (steps, file) => {
@@ -167,7 +167,7 @@ it(`all stores converge to the server rows in ${RUNS} runs of up to 120 steps (S
   expect(totals.rejected).toBeGreaterThan(RUNS / 4);
 });
 
-it('cancelling a draft restores the rows exactly, regardless of commits below it (S9)', () => {
+it('cancelling a draft restores the rows exactly, regardless of commits below it (E2)', () => {
   fc.assert(
     fc.property(
       fc.array(write, { maxLength: 8 }),

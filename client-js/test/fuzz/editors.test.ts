@@ -8,7 +8,7 @@ const HISTORIES = Number(process.env['FUZZ_HISTORIES'] ?? 40);
 const SEED = process.env['FUZZ_SEED'] ?? (process.env['SHARELITE_LONG'] ? Date.now() : 1);
 
 it(
-  `stores converge and undo keeps its rules in ${HISTORIES} histories of up to 120 steps (S17, U2, U3)`,
+  `stores converge and undo keeps its rules in ${HISTORIES} histories of up to 120 steps (S1, U2, U3)`,
   async () => {
     const totals: Record<string, number> = {};
     await fc.assert(

@@ -86,7 +86,7 @@ const { schema } = fc.letrec<{ schema: unknown; object: unknown }>((tie) => {
   };
 });
 
-it(`validates ${RUNS} random values by random schemas like another validator (S42)`, () => {
+it(`validates ${RUNS} random values by random schemas like another validator (C5)`, () => {
   let invalid = 0;
   fc.assert(
     fc.property(schema, fc.oneof(scalar, value), (generated, instance) => {

@@ -91,7 +91,7 @@ class User {
 }
 
 it.each(Array.from({ length: ROUNDS }, (_, round) => SEED + round))(
-  'loses, repeats and reorders no edit with seed %i (S371, S380, S382, S411)',
+  'loses, repeats and reorders no edit with seed %i (B2, B11, B12, B13)',
   async (seed) => {
     const user = new User(new Random(seed));
     for (let i = 0; i < STEPS; i++) await user.act();

@@ -22,7 +22,7 @@ beforeAll(() => server.start());
 afterAll(() => server.stop());
 
 it(
-  `stores converge on the real server, and undo keeps edits of others, in ${ROUNDS} histories of ${STEPS} steps (S18, U2, U3)`,
+  `stores converge on the real server, and undo keeps edits of others, in ${ROUNDS} histories of ${STEPS} steps (S1, U2, U3)`,
   async () => {
     const total = { undone: 0, lost: 0 };
     for (let seed = FIRST_SEED; seed < FIRST_SEED + ROUNDS; seed += BATCH_SIZE) {
@@ -40,7 +40,7 @@ it(
   120_000 + ROUNDS * 30_000,
 );
 
-it('the server rejects a cycle that two users create together (S102)', async () => {
+it('the server rejects a cycle that two users create together (S4)', async () => {
   const id = { type: 'string' };
   const group = {
     type: 'array',
@@ -77,7 +77,7 @@ it('the server rejects a cycle that two users create together (S102)', async () 
   ben.close();
 });
 
-it('a new row gets its initial values, and undo and redo keep them (M13)', async () => {
+it('a new row gets its initial values, and undo and redo keep them', async () => {
   const text = { type: 'string' };
   const task = {
     type: 'array',
@@ -118,7 +118,7 @@ it('a new row gets its initial values, and undo and redo keep them (M13)', async
   }
 });
 
-it('killing the server during a drag loses no edit (S36, S40)', async () => {
+it('killing the server during a drag loses no edit (E1, S1)', async () => {
   const project = await server.create('drag', contractWith({}));
   const network = new FlakyNetwork(new Random(2));
   network.heal();

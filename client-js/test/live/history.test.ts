@@ -14,7 +14,7 @@ const server = new ServerProcess();
 beforeAll(() => server.start());
 afterAll(() => server.stop());
 
-it('names a version, compares with it, rolls back to it in an open store, and forks from it (H8)', async () => {
+it('names a version, compares with it, rolls back to it in an open store, and forks from it (H5)', async () => {
   const project = await server.create('history', contractWith({}));
   const target = { url: server.url, project };
   const [store, history] = [
@@ -98,7 +98,7 @@ it('names a version, compares with it, rolls back to it in an open store, and fo
   store.close();
 });
 
-it('shows a past version in an open store without sending anything (H10)', async () => {
+it('shows a past version in an open store without sending anything (S19)', async () => {
   const project = await server.create('looking', contractWith({}));
   const target = { url: server.url, project };
   const [store, other] = await Promise.all(
@@ -152,7 +152,7 @@ const walk = {
   },
 };
 
-it('search returns rows, also nested ones, by the paths of a store (T7)', async () => {
+it('search returns rows, also nested ones, by the paths of a store', async () => {
   const target = { url: server.url, project: await server.create('search', { type: 'object', properties: { walk } }) };
   const store = await openStoreOn(target, { socket: (url) => new WebSocket(url) as unknown as Socket });
   const search = createSearch(target);

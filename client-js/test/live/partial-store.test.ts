@@ -69,7 +69,7 @@ async function library() {
   return { partial, store, undo, network, write, rows: async (query: string) => (await sql(query)).results[0]!.rows };
 }
 
-it('keeps loaded rows up to date and ignores the others (N5)', async () => {
+it('keeps loaded rows up to date and ignores the others (N1)', async () => {
   const { partial, store, write } = await library();
   await partial.loadRows('book', [['a']]);
   await write(
@@ -81,7 +81,7 @@ it('keeps loaded rows up to date and ignores the others (N5)', async () => {
   expect([store.status.connection, partial.generation]).toEqual(['online', 0]);
 });
 
-it('applies commits that overtake the rows that it loads (N5)', async () => {
+it('applies commits that overtake the rows that it loads (N1)', async () => {
   const { partial, store, network, write } = await library();
   network.beforeResponse = () =>
     write("UPDATE book SET title = 'New' WHERE id = 'a'", "DELETE FROM book WHERE id = 'b'");
@@ -93,7 +93,7 @@ it('applies commits that overtake the rows that it loads (N5)', async () => {
   ]);
 });
 
-it('validates references, unique values and lengths with rows that it has not seen (N2, N5)', async () => {
+it('validates references, unique values and lengths with rows that it has not seen (N1, N2)', async () => {
   const { partial, store, rows } = await library();
   await partial.prepare([
     ['u', 'book', ['a'], { author: 'lu' }],
@@ -115,14 +115,14 @@ it('validates references, unique values and lengths with rows that it has not se
   expect((await rows('SELECT id FROM "book.parts" ORDER BY _order, id')).join('')).toBe('pqrsn');
 });
 
-it('loads rows that exceed the limit of a JSON response (N5)', async () => {
+it('loads rows that exceed the limit of a JSON response (N1)', async () => {
   const { partial, store, write } = await library();
   for (const id of ['a', 'b', 'x1']) await write(`UPDATE book SET title = hex(zeroblob(3000000)) WHERE id = '${id}'`);
   await partial.loadRows('book', [['a'], ['b'], ['x1']]);
   expect(await store.query('SELECT sum(length(title)) AS n FROM book')).toEqual([{ n: 18_000_000 }]);
 });
 
-it('undoes and redoes a deletion with cascades to rows that it never had (N5, U3)', async () => {
+it('undoes and redoes a deletion with cascades to rows that it never had (N1, U2)', async () => {
   const { partial, store, undo, rows } = await library();
   const all = () =>
     Promise.all(['author', 'book', 'book.parts'].map((name) => rows(`SELECT * FROM "${name}" ORDER BY id`)));
@@ -143,7 +143,7 @@ it('undoes and redoes a deletion with cascades to rows that it never had (N5, U3
   }
 });
 
-it('does not undo an insert if that would delete rows of another user (N5)', async () => {
+it('does not undo an insert if that would delete rows of another user (N1)', async () => {
   const { partial, store, undo, write } = await library();
   await store.transact((t) => t.insert('author', { id: 'new' })).confirmed;
   await write("INSERT INTO book(id, author) VALUES ('theirs', 'new')");
@@ -151,7 +151,7 @@ it('does not undo an insert if that would delete rows of another user (N5)', asy
   expect(undo.undo()).toMatchObject({ done: false, skipped: [{ path: 'author/new', reason: 'referenced' }] });
 });
 
-it('starts again without rows when it has too many, and can still undo (N5)', async () => {
+it('starts again without rows when it has too many, and can still undo (N1)', async () => {
   const { partial, store, undo, write, rows } = await library();
   await partial.loadRows('book', [['a']]);
   await store.set('book/a/title', 'Mine').confirmed;

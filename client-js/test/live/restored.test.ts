@@ -19,7 +19,7 @@ const server = new ServerProcess(true);
 beforeAll(() => server.start());
 afterAll(() => server.stop());
 
-it('a store continues after its log was replaced: unsent edits are sent exactly once (A8)', async () => {
+it('a store continues after its log was replaced: unsent edits are sent exactly once (A4)', async () => {
   const project = await server.create('Plan', NOTES);
   const socket = (url: string): Socket => new WebSocket(url) as unknown as Socket;
   const store: Store = await openStoreOn({ url: server.url, project }, { socket });

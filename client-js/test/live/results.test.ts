@@ -44,7 +44,7 @@ async function open(name: string): Promise<{ store: Store; sql(text: string): Pr
   return { store: user.store, sql };
 }
 
-it('undoes and redoes the effect of a trigger exactly once (U606, M603)', async () => {
+it('undoes and redoes the effect of a trigger exactly once (U2, M10)', async () => {
   const { store } = await open('counter');
   const undo = createUndoManager(store);
   await store.transact((t) => ['a', 'b'].map((id) => t.insert('node', { id, size: 1 }))).confirmed;
@@ -58,7 +58,7 @@ it('undoes and redoes the effect of a trigger exactly once (U606, M603)', async 
   expect(totals).toEqual([10, 2, 0, 2, 10, 0, 10, 2]);
 });
 
-it('undoes a step after SQL has stored the default that it left (U605)', async () => {
+it('undoes a step after SQL has stored the default that it left (U2)', async () => {
   const { store, sql } = await open('default');
   store.set('layer/l/total', 7);
   const undo = createUndoManager(store);
@@ -67,7 +67,7 @@ it('undoes a step after SQL has stored the default that it left (U605)', async (
   expect([await undo.undo().confirmed, store.get('layer/l/total')]).toEqual([true, 7]);
 });
 
-it('undoes a change of a row in which SQL has stored JSON with spaces (M603)', async () => {
+it('undoes a change of a row in which SQL has stored JSON with spaces (M10)', async () => {
   const { store, sql } = await open('json');
   await sql(`UPDATE layer SET tags = '[ "a" ]'`);
   const undo = createUndoManager(store);

@@ -45,7 +45,7 @@ async function setUp(name: string) {
   return { user: await open(), open, push, sql };
 }
 
-it('takes offline edits, drafts and undo steps to the renamed property (C608)', async () => {
+it('takes offline edits, drafts and undo steps to the renamed property (C14)', async () => {
   const { user, push, sql } = await setUp('offline');
   const { store } = user;
   const undo = createUndoManager(store);
@@ -67,7 +67,7 @@ it('takes offline edits, drafts and undo steps to the renamed property (C608)', 
   ]);
 });
 
-it('does not write edits of a dropped property into a new one with its name (C608)', async () => {
+it('does not write edits of a dropped property into a new one with its name (C14)', async () => {
   const { user, push, sql } = await setUp('dropped');
   const { store } = user;
   const draft = store.draft();
@@ -85,7 +85,7 @@ it('does not write edits of a dropped property into a new one with its name (C60
 it.each([
   ['with another edit', ['a', 'b']],
   ['alone', ['b']],
-])('lists an edit of a deleted row in a renamed table, %s (S243, C608)', async (name, ids) => {
+])('lists an edit of a deleted row in a renamed table, %s (E10, C14)', async (name, ids) => {
   const { user, push, sql } = await setUp(name.replaceAll(' ', '-'));
   const { store } = user;
   await user.disconnect();
@@ -101,7 +101,7 @@ it.each([
   expect(await sql("SELECT title, name FROM task WHERE id = 'b'")).toEqual([['offline', null]]);
 });
 
-it('keeps the meaning of names in a pinned page, opened before or after they were used again (C611)', async () => {
+it('keeps the meaning of names in a pinned page, opened before or after they were used again (S18)', async () => {
   const { user, open, push, sql } = await setUp('pinned');
   pinContract(user.store, FIRST);
   await user.connect(await push(REUSED));
@@ -125,7 +125,7 @@ it('keeps the meaning of names in a pinned page, opened before or after they wer
   ]);
 });
 
-it('follows a swap that ends with the first contract (C608, C611, M612)', async () => {
+it('follows a swap that ends with the first contract (C13, C14, S18)', async () => {
   const { user, push, sql } = await setUp('swap');
   const { store } = user;
   pinContract(store, FIRST);

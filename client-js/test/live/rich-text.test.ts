@@ -173,7 +173,7 @@ it.each(writes)('writing a value changes only %s (Y3)', (_, before, value, after
 
 describe.concurrent('a rich text', { timeout: 300_000 }, () => {
   it.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
-    'is the same in editors and property after edits, SQL and hostile updates, seed %s (Y6, Y622, Y624)',
+    'is the same in editors and property after edits, SQL and hostile updates, seed %s (Y1, Y6)',
     async (seed) => {
       const random = new Random(seed);
       const { ada, project } = await createNote('<h1>v1 😀</h1><hr><p>is <strong>wet</strong></p>');
@@ -208,7 +208,7 @@ describe.concurrent('a rich text', { timeout: 300_000 }, () => {
     },
   );
 
-  it('keeps hostile updates from editors, and the server deletes them (Y624)', async () => {
+  it('keeps hostile updates from editors, and the server deletes them (Y6)', async () => {
     const { ada, project } = await createNote('<p>one</p>');
     for (const [at, data] of HOSTILE.entries()) ada.storeUpdate(`hostile${at}`, data);
     await ada.connect();
@@ -220,14 +220,14 @@ describe.concurrent('a rich text', { timeout: 300_000 }, () => {
     await eventually(() => expect([ada.editor.getHTML(), ada.connections]).toEqual(['<p>zero one</p>', 1]));
   });
 
-  it('rejects an edit that the server would delete (Y624)', async () => {
+  it('rejects an edit that the server would delete (Y6)', async () => {
     const { ada } = await createNote('<p>one</p>');
     ada.editor.commands.setContent(`${'<blockquote>'.repeat(101)}<p>deep</p>`);
     await eventually(() => expect(ada.editor.getHTML()).toBe('<p>one</p>'));
     expect(ada.store.rejected.list.map(({ reason }) => reason.message)).toEqual([expect.stringContaining('nested')]);
   });
 
-  it('lists typing that the server deletes after it was committed (Y629)', async () => {
+  it('lists typing that the server deletes after it was committed (Z1)', async () => {
     const { ada } = await createNote('<p>one</p>');
     await settled(ada);
     const paragraph = richOf(ada.doc).get(0) as Y.XmlElement;
@@ -239,7 +239,7 @@ describe.concurrent('a rich text', { timeout: 300_000 }, () => {
     expect(ada.store.rejected.list.map(({ changes }) => changes[0]!.values)).toEqual([{ body: 'one two' }]);
   });
 
-  it('follows the server if two updates claim the same clocks (Y623)', async () => {
+  it('follows the server if two updates claim the same clocks (Y1)', async () => {
     const { ada } = await createNote('<p>one</p>');
     const claim = (word: string): Uint8Array =>
       foreignUpdate((doc) => {
@@ -258,7 +258,7 @@ describe.concurrent('a rich text', { timeout: 300_000 }, () => {
       ['heading', '<p>one</p><h1>Title</h1>'],
       ['image', '<p>one</p><blockquote><hr></blockquote>'],
       ['formatting', '<p>one</p><p><strong>wet</strong></p>'],
-    ])('is read-only while it has an unknown %s, which stays (Y625)', async (name, html) => {
+    ])('is read-only while it has an unknown %s, which stays (Z5)', async (name, html) => {
       const { ada, project } = await createNote('<p>one</p>');
       const early = (await join(project)).edit(OLD, binding);
       ada.editor.commands.setContent(html);
@@ -284,7 +284,7 @@ describe.concurrent('a rich text', { timeout: 300_000 }, () => {
     it.each([
       ['paragraph.align', '<p align="right">one</p>'],
       ['bold.align', '<p><strong align="right">one</strong></p>'],
-    ])('is read-only while it has the unknown attribute %s, which stays (Y744)', async (name, html) => {
+    ])('is read-only while it has the unknown attribute %s, which stays (Z5)', async (name, html) => {
       const { project } = await createNote('<p>one</p>');
       const early = (await join(project)).edit(NEW, binding);
       const newer = (await join(project)).edit([...NEW, ALIGN]);
@@ -306,7 +306,7 @@ describe.concurrent('a rich text', { timeout: 300_000 }, () => {
     });
   });
 
-  it('stays editable if two users have emptied a block together (Y625)', async () => {
+  it('stays editable if two users have emptied a block together (Z5)', async () => {
     const { ada, project } = await createNote('<p>one</p><blockquote><p>a</p><p>b</p></blockquote>');
     const bob = (await join(project)).edit(NEW);
     await ada.disconnect();
@@ -316,7 +316,7 @@ describe.concurrent('a rich text', { timeout: 300_000 }, () => {
     expect([ada.text.readOnly, bob.text.readOnly]).toEqual([false, false]);
   });
 
-  it('connects an editor that always changes a read-only text only twice (Y625)', async () => {
+  it('connects an editor that always changes a read-only text only twice (Z5)', async () => {
     const { ada, project } = await createNote('<p>one</p>');
     const { version } = ada.store.status;
     ada.type('later');

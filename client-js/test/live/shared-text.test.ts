@@ -88,7 +88,7 @@ function expectText(value: string, ...writers: Writer[]): Promise<unknown> {
 
 describe.concurrent('a shared text', { timeout: 300_000 }, () => {
   it.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
-    'keeps every letter through reconnects and compaction, seed %s (Y6, Y2)',
+    'keeps every letter through reconnects and compaction, seed %s (Y1, Y2)',
     async (seed) => {
       const random = new Random(seed);
       const { ada, bob, project } = await createNote('start');
@@ -129,7 +129,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
   });
 
   it.each(['plain', 'rich'])(
-    'shows a first value once if both the server and the page import it, %s (Y6)',
+    'shows a first value once if both the server and the page import it, %s (Y1)',
     async (sharedText) => {
       const { ada, bob } = await createNote('一\n\ntwo', { sharedText });
       await ada.store.transact((t) => t.sql(`INSERT INTO "note.body._updates" VALUES ('n', 'empty', x'0000', NULL)`))
@@ -142,7 +142,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     },
   );
 
-  it('stays in a draft until that is saved (Y7)', async () => {
+  it('stays in a draft until that is saved (Z2)', async () => {
     const { ada, bob } = await createNote('one');
     const [outside, draft] = [ada.text, ada.store.draft(BODY)];
     ada.edit({ draft }).content.insert(3, ' two');
@@ -155,7 +155,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     await expectText('zero one two', ada, bob);
   });
 
-  it.each(['cancel', 'revert'] as const)('discards the typing of a draft after %s (Y7)', async (end) => {
+  it.each(['cancel', 'revert'] as const)('discards the typing of a draft after %s (Z2)', async (end) => {
     const { ada, bob } = await createNote('one');
     const draft = ada.store.draft();
     ada.edit({ draft }).text.set('only');
@@ -166,7 +166,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     await expectText('one!', ada, bob);
   });
 
-  it('undoes and redoes only local typing, also after compaction (Y8)', async () => {
+  it('undoes and redoes only local typing, also after compaction (Z3)', async () => {
     const { ada, bob } = await createNote('one');
     const undo = createUndoManager(ada.store, { captureTimeout: Infinity });
     for (const letter of ' two') ada.content.insert(ada.content.length, letter);
@@ -185,7 +185,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     ]);
   });
 
-  it('keeps a paragraph that another user has typed into when its insertion is undone (Y8)', async () => {
+  it('keeps a paragraph that another user has typed into when its insertion is undone (Z3)', async () => {
     const { ada, bob } = await createNote('', { sharedText: 'rich' });
     const undo = createUndoManager(ada.store);
     ada.text.set('one\ntwo');
@@ -196,7 +196,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     await expectText('!', ada, bob);
   });
 
-  it('lets undo remove and restore its row (Y8)', async () => {
+  it('lets undo remove and restore its row (Z3)', async () => {
     const { ada, bob } = await createNote('old');
     ada.text.set('older');
     const undo = createUndoManager(ada.store);
@@ -211,7 +211,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     await expectText('new', ada, bob);
   });
 
-  it('follows a rollback, and lists offline typing that no longer applies (Y5)', async () => {
+  it('follows a rollback, and lists offline typing that no longer applies (Z1)', async () => {
     const { ada, bob, project } = await createNote('one');
     const to = ada.store.status.version;
     bob.text.set('one two');
@@ -227,7 +227,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     await expectText('one!', ada, bob);
   });
 
-  it('lists the text if its row was deleted while offline (Y5)', async () => {
+  it('lists the text if its row was deleted while offline (Z1)', async () => {
     const { ada, bob } = await createNote('one');
     await ada.disconnect();
     ada.text.set('one two');
@@ -238,7 +238,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
   });
 
   it.each([{}, { sharedText: 'rich' }])(
-    'becomes read-only and lists offline typing if the contract changes it to %o (Y5, Y10)',
+    'becomes read-only and lists offline typing if the contract changes it to %o (Z1)',
     async (sql) => {
       const { ada, name } = await createNote('one');
       await ada.disconnect();
@@ -253,7 +253,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     },
   );
 
-  it('shows a past version (Y10)', async () => {
+  it('shows a past version', async () => {
     const { ada, project } = await createNote('one');
     ada.text.set('one two');
     await expectText('one two', ada);
@@ -266,7 +266,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     expect([ada.text.value, ada.text.readOnly, ada.rejectedEdits]).toEqual(['three', false, []]);
   });
 
-  it('can be declared and renamed while pages are open (Y1, C303)', async () => {
+  it('can be declared and renamed while pages are open (C11, S17)', async () => {
     const { ada, bob, name } = await createNote('one', {});
     expect(ada.text.readOnly).toBe(true);
     await server.request('PUT', `/contracts/${name}`, contract());
@@ -280,14 +280,14 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     expect([undo.undo().paths, ada.text.value]).toEqual([['note/n/words'], 'one']);
   });
 
-  it('skips an invalid update (Y4)', async () => {
+  it('skips an invalid update (Y6)', async () => {
     const { ada, bob } = await createNote('one');
     ada.store.transact((t) => t.sql(`INSERT INTO "note.body._updates" VALUES ('n', 'bad', x'ffff', NULL)`));
     ada.content.insert(3, '!');
     await expectText('one!', ada, bob);
   });
 
-  it('has the types of a string (Y1)', () => {
+  it('has the types of a string (Y2)', () => {
     const [shared, plain] = [contract(), contract({})].map((document) =>
       typesOf(document, 'notes').split('\n').slice(1),
     );
@@ -323,7 +323,7 @@ describe.concurrent('a shared text with `device`', { timeout: 300_000 }, () => {
     await eventually(() => expect(device.held.locks).toBe(0));
   }
 
-  it('merges the typing of closed windows with that of others (Y6)', async () => {
+  it('merges the typing of closed windows with that of others (Y1)', async () => {
     const { windows, bob, project, device } = await typeOffline();
     await close(windows, device);
     bob.content.insert(0, 'zero ');
@@ -332,7 +332,7 @@ describe.concurrent('a shared text with `device`', { timeout: 300_000 }, () => {
     expect(next.rejectedEdits).toEqual([]);
   });
 
-  it('lists the text once for all windows if its row was deleted (Y5)', async () => {
+  it('lists the text once for all windows if its row was deleted (Z1)', async () => {
     const { windows, bob } = await typeOffline();
     await bob.store.transact((t) => t.delete('note/n')).confirmed;
     await Promise.all(windows.map((window) => window.connect()));
@@ -341,7 +341,7 @@ describe.concurrent('a shared text with `device`', { timeout: 300_000 }, () => {
     );
   });
 
-  it('lists typing from before a reload that a rollback has cut off (Y5)', async () => {
+  it('lists typing from before a reload that a rollback has cut off (Z1)', async () => {
     const { windows, project, device, to } = await typeOffline();
     await close(windows, device);
     await server.request('POST', `/projects/${project}/rollback`, { to });
@@ -351,7 +351,7 @@ describe.concurrent('a shared text with `device`', { timeout: 300_000 }, () => {
     await expectText('one two three', next);
   });
 
-  it('lists the letters of typing that was rejected before any text was opened (Y5)', async () => {
+  it('lists the letters of typing that was rejected before any text was opened (Z1)', async () => {
     const { windows, bob, project, device } = await typeOffline();
     await close(windows, device);
     await bob.store.transact((t) => t.delete('note/n')).confirmed;

@@ -46,7 +46,7 @@ const next = (store: Store, path: string): Promise<Tree | undefined> =>
   });
 
 describe('two users of one project', () => {
-  it('create it by name and both see all edits, on both engines (S40)', async () => {
+  it('create it by name and both see all edits, on both engines (S1)', async () => {
     const anna = await connect({ project: 'name:Shared', contract: contract('todo') });
     const ben = await connect({ project: 'name:Shared', engine: 'sqljs' });
     expect(ben.contract.hash).toBe(anna.contract.hash);
@@ -59,7 +59,7 @@ describe('two users of one project', () => {
     expect(await sent.confirmed).toMatchObject({ kind: 'committed', id: [anna.status.client, 1] });
   });
 
-  it('see the same trees, and a draft only after it was saved (S40)', async () => {
+  it('see the same trees, and a draft only after it was saved (S1)', async () => {
     const project = await server.create('Trees', SCENE);
     const [anna, ben] = [await connect({ project }), await connect({ project, engine: 'sqljs' })];
     const draft = anna.draft();
@@ -92,7 +92,7 @@ describe('two users of one project', () => {
     expect(((await moved) as { id: string }[]).map(({ id }) => id)).toEqual(['p0', 'p1']);
   });
 
-  it('receive a mutation of more than a megabyte, which is sent by POST (S40)', async () => {
+  it('receive a mutation of more than a megabyte, which is sent by POST (S1)', async () => {
     const project = await server.create('Large', contract('todo'));
     const [anna, ben] = [await connect({ project }), await connect({ project })];
     const arrived = next(ben, 'todo');
@@ -105,7 +105,7 @@ describe('two users of one project', () => {
     expect(await after.confirmed).toMatchObject({ kind: 'committed' });
   });
 
-  it('exchange presence and signals (S40)', async () => {
+  it('exchange presence and signals (W3)', async () => {
     const project = await server.create('People', contract('todo'));
     const [anna, ben] = [await connect({ project }), await connect({ project })];
     const seen = new Promise<unknown>((resolve) => ben.presence.subscribe((peers) => resolve([...peers])));
@@ -121,7 +121,7 @@ describe('two users of one project', () => {
     expect(await gone).toBe(0);
   });
 
-  it('get a rejection from the server, and the edit is removed (S40)', async () => {
+  it('get a rejection from the server, and the edit is removed (S1)', async () => {
     const project = await server.create('Rejected', SCENE);
     const [anna, ben] = [await connect({ project }), await connect({ project })];
     await anna.transact((t) => void t.insert('annotation', { id: 'a1', name: 'One' })).confirmed;
@@ -132,7 +132,7 @@ describe('two users of one project', () => {
     expect(ben.get('annotation/a1/x')).toBe(0);
   });
 
-  it('continue after the server was killed, without losing edits (S40)', async () => {
+  it('continue after the server was killed, without losing edits (S1)', async () => {
     const project = await server.create('Killed', contract('todo'));
     const [anna, ben] = [await connect({ project }), await connect({ project, engine: 'sqljs' })];
     const answers: Promise<Outcome>[] = [];
@@ -152,7 +152,7 @@ describe('two users of one project', () => {
     expect(anna.get('todo')).toHaveLength(40);
   });
 
-  it('receive offline edits once when the author returns (S104)', async () => {
+  it('receive offline edits once when the author returns (B2)', async () => {
     const project = await server.create('Left', contract('todo'));
     const device = new FakeDevice(timers);
     const [anna, ben] = [await connect({ project, device: true }, device.window()), await connect({ project })];
@@ -171,7 +171,7 @@ describe('two users of one project', () => {
     expect([again.get('todo/milk/title'), ben.get('todo/milk/title')]).toEqual(['Milk', 'Milk']);
   });
 
-  it('receive the edits of all windows of a user once, in order (S382)', async () => {
+  it('receive the edits of all windows of a user once, in order (B12)', async () => {
     const project = await server.create('Windows', contract('todo'));
     const device = new FakeDevice(timers);
     const windows: Store[] = [];

@@ -38,7 +38,7 @@ async function setUp(name: string, first: object | string) {
   return { project, user, store: user.store, push, sql };
 }
 
-it('gives rows from before a new nullable default that value (C781)', async () => {
+it('gives rows from before a new nullable default that value (C13)', async () => {
   const { user, store, push, sql } = await setUp('added', item({ name: TEXT }));
   store.transact((t) => void t.insert('item', { id: 'deleted' }));
   const undo = createUndoManager(store);
@@ -59,7 +59,7 @@ it.each([
   ['changes', { type: 'integer', default: 2 }],
   ['becomes nullable', { type: ['integer', 'null'], default: 1 }],
   ['is removed', TEXT],
-])('keeps the value of drafts and undo steps if its default %s (C784)', async (name, size) => {
+])('keeps the value of drafts and undo steps if its default %s (E4)', async (name, size) => {
   const { user, store, push } = await setUp(name.replace(' ', '-'), item({ size: { type: 'integer', default: 1 } }));
   store.transact((t) => [t.insert('item', { id: 'a' }), t.insert('item', { id: 'b', size: 7 })]);
   const undo = createUndoManager(store);
@@ -73,7 +73,7 @@ it.each([
   expect(['a', 'b'].map((id) => String(store.get(`item/${id}/size`)))).toEqual(['1', '1']);
 });
 
-it('does not take an edit to the row that has its key after the key has changed (C786)', async () => {
+it('does not take an edit to the row that has its key after the key has changed (C14)', async () => {
   const { user, store, sql } = await setUp('rekeyed', 'CREATE TABLE item(id TEXT PRIMARY KEY, code TEXT, name TEXT)');
   await user.connect((await sql("INSERT INTO item(id, code) VALUES ('a', 'b'), ('b', 'a')")).version);
   const draft = store.draft();
@@ -87,7 +87,7 @@ it('does not take an edit to the row that has its key after the key has changed 
   expect((await sql('SELECT count(name) FROM item')).rows).toEqual([[0]]);
 });
 
-it('follows renames by SQL, and back when a restore takes them away (C608, C785)', async () => {
+it('follows renames by SQL, and back when a restore takes them away (C14)', async () => {
   const { project, user, store, sql } = await setUp('restored', 'CREATE TABLE item(id TEXT PRIMARY KEY, name TEXT)');
   const { version } = await sql("INSERT INTO item VALUES ('a', 'A'), ('b', 'B')");
   await user.connect(version);
@@ -113,7 +113,7 @@ it('follows renames by SQL, and back when a restore takes them away (C608, C785)
 it.each([
   ['over the socket', 'offline'],
   ['by POST', 'x'.repeat(300_000)],
-])('lists an edit of a deleted row that exists again when the answer arrives %s (S780)', async (name, text) => {
+])('lists an edit of a deleted row that exists again when the answer arrives %s (E10)', async (name, text) => {
   const { project, user, store, sql } = await setUp(name.replaceAll(' ', '-').toLowerCase(), item({ name: TEXT }));
   await user.connect((await sql("INSERT INTO item(id) VALUES ('a')")).version);
   await user.disconnect();

@@ -178,7 +178,7 @@ const PLANNED: ((product: Product, parts: Part[]) => unknown)[] = [
 ];
 
 it.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
-  'no edit is lost in 30 contract versions, seed %s (C300, C302, C303, C304, C270, M23, U10, H9)',
+  'no edit is lost in 30 contract versions, seed %s (C11, C12, C13, S17, S18, U6, H6)',
   async (seed) => {
     const random = new Random(seed);
     let product = new Product();
@@ -340,7 +340,7 @@ async function trip(
   return { user, store: user.store, upgrade };
 }
 
-it.each(['before', 'after'])('a page that pins its contract %s a change keeps its types (C304)', async (when) => {
+it.each(['before', 'after'])('a page that pins its contract %s a change keeps its types (S18)', async (when) => {
   const { user, store, upgrade } = await trip(when, {
     price: '3.2',
     paid: true,
@@ -368,7 +368,7 @@ it.each(['before', 'after'])('a page that pins its contract %s a change keeps it
   expect([store.get('trip/t/days'), store.get('trip/t/tag')]).toEqual([7, undefined]);
 });
 
-it('a page keeps its types and its draft if it has to load the project again after a change (C304)', async () => {
+it('a page keeps its types and its draft if it has to load the project again after a change (S18)', async () => {
   const { user, store, upgrade } = await trip('reloaded', { paid: true });
   pinContract(store, trips(BEFORE));
   store.draft().set('trip/t/tag', 'sun');
@@ -382,7 +382,7 @@ it('a page keeps its types and its draft if it has to load the project again aft
   expect(await store.query('SELECT paid, tag FROM trip')).toEqual([{ paid: 1, tag: '["sun"]' }]);
 });
 
-it('an offline edit takes effect if it is the first write to a renamed table (C302)', async () => {
+it('an offline edit takes effect if it is the first write to a renamed table (C13)', async () => {
   const { user, store, upgrade } = await trip('renamed', {});
   await user.disconnect();
   const { confirmed } = store.set('trip/t/note', 'typed');
@@ -391,7 +391,7 @@ it('an offline edit takes effect if it is the first write to a renamed table (C3
 });
 
 it.each(['update', 'delete'])(
-  'undoing the %s of a row converts what fits, and names what does not (U10)',
+  'undoing the %s of a row converts what fits, and names what does not (U6)',
   async (action) => {
     const { user, store, upgrade } = await trip(action, {
       price: 'on request',
@@ -419,7 +419,7 @@ it.each(['update', 'delete'])(
   },
 );
 
-it('lost values return with the earlier contract and a rollback (C51, H9)', async () => {
+it('lost values return with the earlier contract and a rollback (C10, H6)', async () => {
   const { user, store, upgrade } = await trip('recovered', { price: 'on request', note: 'old' });
   const to = store.status.version;
   await upgrade();

@@ -37,12 +37,12 @@ describe.each(ENGINES)('the capture on $name', (engine) => {
     return { db, capture };
   }
 
-  it.each(cases)('records the actual changes: $name (S14)', ({ schema, setup, statements, changes }) => {
+  it.each(cases)('records the actual changes: $name (S3)', ({ schema, setup, statements, changes }) => {
     const { db, capture } = setUp(...schema, ...setup);
     expect(statements.map((sql) => runAndDrain(db, capture, sql))).toEqual(changes);
   });
 
-  it('records a row with a thousand columns (S14)', () => {
+  it('records a row with a thousand columns (S3)', () => {
     const columns = Array.from({ length: 999 }, (_, i) => `c${i}`);
     const { db, capture } = setUp(`CREATE TABLE wide(id INTEGER PRIMARY KEY, ${columns.join(',')})`);
     db.run(`INSERT INTO wide VALUES(1, ${columns.map((_, i) => i).join(',')})`);
@@ -50,7 +50,7 @@ describe.each(ENGINES)('the capture on $name', (engine) => {
     expect(Object.values(change![3]!)).toEqual(columns.map((_, i) => i));
   });
 
-  it('records nothing while it is disabled (S14)', () => {
+  it('records nothing while it is disabled (S3)', () => {
     const { db, capture } = setUp('CREATE TABLE t(id INTEGER PRIMARY KEY)');
     capture.enable(false);
     db.run('INSERT INTO t VALUES(1)');
@@ -59,13 +59,13 @@ describe.each(ENGINES)('the capture on $name', (engine) => {
     expect(capture.drain().map((change) => change[2])).toEqual([[2]]);
   });
 
-  it('removes its triggers and tables (S14)', () => {
+  it('removes its triggers and tables (S3)', () => {
     const { db, capture } = setUp('CREATE TABLE t(id INTEGER PRIMARY KEY, "a b" TEXT)');
     capture.remove();
     expect(db.all('SELECT name FROM sqlite_temp_schema')).toEqual([]);
   });
 
-  it('rejects an infinite number (S14)', () => {
+  it('rejects an infinite number (S3)', () => {
     const { db, capture } = setUp('CREATE TABLE t(id INTEGER PRIMARY KEY, x REAL)');
     db.run('INSERT INTO t VALUES(1, 9e999)');
     expect(() => capture.drain()).toThrow('Infinity cannot be stored');

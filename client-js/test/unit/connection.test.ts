@@ -21,7 +21,7 @@ const move = (store: Store, x: number): Promise<Outcome> => store.set('annotatio
 const hellos = (server: FakeServer): unknown[] => server.received.filter((message) => message.type === 'hello');
 
 describe('opening', () => {
-  it('loads the file, then sends `hello` with its version (S30)', async () => {
+  it('loads the file, then sends `hello` with its version', async () => {
     const server = createServer();
     const store = await connectStore(server, { project: 'name:my Scene' });
     expect(server.requests).toEqual(['GET /v1/projects', `GET /v1/projects/${PROJECT}/db`]);
@@ -39,7 +39,7 @@ describe('opening', () => {
     expect(store.status.client).toMatch(/^[0-9a-f]{32}$/);
   });
 
-  it('reports the reason if it fails (S30)', async () => {
+  it('reports the reason if it fails', async () => {
     const server = createServer();
     const open = (options: object): Promise<unknown> =>
       openStoreOn({ url: 'http://fake', project: PROJECT, ...options }, server.platform);
@@ -50,7 +50,7 @@ describe('opening', () => {
     await expect(open({})).rejects.toMatchObject({ code: 'unreachable' });
   });
 
-  it('rejects the file of another project (S33)', async () => {
+  it('rejects the file of another project (S12)', async () => {
     const server = createServer();
     const { fetch } = server.platform;
     const openFile = (body: BodyInit): Promise<unknown> =>
@@ -69,7 +69,7 @@ describe('opening', () => {
 });
 
 describe('the link', () => {
-  it('resumes at its cursor and resends the same bytes in counter order (S31)', async () => {
+  it('resumes at its cursor and resends the same bytes in counter order (S10)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     server.intercept = (text) => (text.includes('"commits"') ? undefined : text);
@@ -94,7 +94,7 @@ describe('the link', () => {
     expect([store.get('annotation/a1/x'), store.get('annotation/a2/x')]).toEqual([3, 9]);
   });
 
-  it('waits longer after each failure, with random jitter (S31)', async () => {
+  it('waits longer after each failure, with random jitter (S10)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     server.reachable = false;
@@ -114,7 +114,7 @@ describe('the link', () => {
     expect(store.status.connection).toBe('online');
   });
 
-  it('keeps mutation ids if an older log was restored on the server (S63)', async () => {
+  it('keeps mutation ids if an older log was restored on the server (S10)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     const { client } = store.status;
@@ -133,7 +133,7 @@ describe('the link', () => {
     expect([store.status.client, store.status.pending, store.get('annotation/a1/x')]).toEqual([client, 0, 5]);
   });
 
-  it('sends the log digest with its version (W200)', async () => {
+  it('sends the log digest with its version (F2)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     server.digest = '5'.repeat(16);
@@ -147,7 +147,7 @@ describe('the link', () => {
     ]);
   });
 
-  it('pings a silent server and reconnects if it does not respond (S31)', async () => {
+  it('pings a silent server and reconnects if it does not respond (S10)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     await server.clock.advance(35_000);
@@ -162,7 +162,7 @@ describe('the link', () => {
     expect(states).toContain('offline');
   });
 
-  it('resends mutations that the server did not process, and all later ones (S32)', async () => {
+  it('resends mutations that the server did not process, and all later ones (S10)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     let busy = 2;
@@ -177,7 +177,7 @@ describe('the link', () => {
     expect(new Set(server.pushes.map((push) => JSON.stringify(push))).size).toBe(2);
   });
 
-  it('drops a rejected mutation, but not later ones (S32)', async () => {
+  it('drops a rejected mutation, but not later ones (S10)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     server.rejectionOf = (push) => ((push.id as unknown[])[1] === 1 ? 'conflict' : undefined);
@@ -190,7 +190,7 @@ describe('the link', () => {
     expect([store.get('annotation/a1/x'), store.get('annotation/a2/x')]).toEqual([0, 6]);
   });
 
-  it('sends large mutations by POST, in order (S32)', async () => {
+  it('sends large mutations by POST, in order (S10)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     const answers = [move(store, 1), store.set('annotation/a1/note', 'x'.repeat(5000)).confirmed, move(store, 2)];
@@ -204,7 +204,7 @@ describe('the link', () => {
     expect(server.pushes.map((push) => (push.id as unknown[])[1])).toEqual([1, 2, 3]);
   });
 
-  it('completes a mutation sent by POST only when the feed has passed its version (S32)', async () => {
+  it('completes a mutation sent by POST only when the feed has passed its version (S10)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     server.intercept = (text) => (text.includes('"commits"') ? undefined : text);
@@ -220,7 +220,7 @@ describe('the link', () => {
     expect((store.get('annotation/a1/note') as string).length).toBe(5000);
   });
 
-  it('does not reconnect if that would fail again (S34)', async () => {
+  it('does not reconnect if that would fail again', async () => {
     const server = createServer();
     const store = await connectStore(server);
     await server.goodbye('not_found', 'the project was deleted');
@@ -233,7 +233,7 @@ describe('the link', () => {
     });
   });
 
-  it('waits as long as the server asked before it reconnects (S34)', async () => {
+  it('waits as long as the server asked before it reconnects', async () => {
     const server = createServer();
     await connectStore(server);
     await server.goodbye('restart', 'the server is being restarted', 5);
@@ -245,7 +245,7 @@ describe('the link', () => {
     expect(hellos(server)).toHaveLength(2);
   });
 
-  it('renews its token before it expires, and requests another one if it is rejected (S34)', async () => {
+  it('renews its token before it expires, and requests another one if it is rejected (S15)', async () => {
     const server = createServer();
     const token = (n: number): string => `h.${btoa(JSON.stringify({ exp: server.clock.time / 1000 + 100, n }))}.s`;
     let fetched = 0;
@@ -262,7 +262,7 @@ describe('the link', () => {
     expect(store.status.connection).toBe('online');
   });
 
-  it('reconnects after its session ended, because the user may have a new cookie (S34)', async () => {
+  it('reconnects after its session ended, because the user may have a new cookie', async () => {
     const server = createServer();
     const store = await connectStore(server);
     await server.goodbye('unauthenticated', 'the token has expired; log in again');
@@ -271,7 +271,7 @@ describe('the link', () => {
     expect(store.status.connection).toBe('online');
   });
 
-  it('does not send the edits of one user after another one has logged in (S34)', async () => {
+  it('does not send the edits of one user after another one has logged in (S15)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     server.welcomeOverrides = { user: 'eve' };
@@ -360,7 +360,7 @@ describe('a faulty server', () => {
   });
 
   it.each(Object.keys(FAULTS))(
-    'that sends %s: the project is loaded again and invalid data is never shown (S33)',
+    'that sends %s: the project is loaded again and invalid data is never shown (S12)',
     async (fault) => {
       const server = createServer();
       const store = await connectStore(server);
@@ -378,7 +378,7 @@ describe('a faulty server', () => {
     },
   );
 
-  it('that sends `welcome` for another project or log: the queue is kept and rows are not mixed (S33)', async () => {
+  it('that sends `welcome` for another project or log: the queue is kept and rows are not mixed (S12)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     for (const field of ['project', 'epoch']) {
@@ -394,7 +394,7 @@ describe('a faulty server', () => {
     }
   });
 
-  it('that sends commits before `welcome`, or an earlier version than before, is disconnected (S33)', async () => {
+  it('that sends commits before `welcome`, or an earlier version than before, is disconnected (S12)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     server.intercept = (text) => (text.includes('"welcome"') ? undefined : text);
@@ -416,7 +416,7 @@ describe('a faulty server', () => {
     expect([store.status.connection, store.get('annotation/a1/x')]).toEqual(['online', 3]);
   });
 
-  it('is contacted less and less often if errors repeat (S33)', async () => {
+  it('is contacted less and less often if errors repeat (S12)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     server.welcomeOverrides = { project: 'b'.repeat(32) };
@@ -432,7 +432,7 @@ describe('a faulty server', () => {
 });
 
 describe('large commits', () => {
-  it('are assembled from their parts (S35)', async () => {
+  it('are assembled from their parts (S1)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     server.intercept = (text) => {

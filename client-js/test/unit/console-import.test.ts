@@ -33,7 +33,7 @@ it.each([
     {},
     ['POST v1/imports', 'PUT v1/imports/x?offset=0', `PUT v1/imports/x?offset=${PIECE}`],
   ],
-])('the console resumes an interrupted import: %s (J8)', async (_, crypto, expected) => {
+])('the console resumes an interrupted import: %s (J4)', async (_, crypto, expected) => {
   vi.stubGlobal('setTimeout', (then: () => void) => setImmediate(then));
   vi.stubGlobal('crypto', crypto);
   const requests: string[] = [];
@@ -52,7 +52,7 @@ it.each([
 it.each([
   ['while it is hashed', undefined, []],
   ['while it begins', 'POST', ['GET v1/imports', 'POST v1/imports', 'DELETE v1/imports/x']],
-])('the console removes a cancelled import %s (J8)', async (_, last, expected) => {
+])('the console removes a cancelled import %s', async (_, last, expected) => {
   const requests: string[] = [];
   const stop = new AbortController();
   const answer = runImport(
@@ -74,7 +74,7 @@ it.each([
 it.each([
   ['sends', (request: number) => request >= 4 && request < 8],
   ['waits for the project', (request: number) => request >= 7 && request < 10],
-])('the console continues an import after a server outage while it %s (J8)', async (_, isDown) => {
+])('the console continues an import after a server outage while it %s (J4)', async (_, isDown) => {
   vi.stubGlobal('setTimeout', (then: () => void) => setImmediate(then));
   const done = await runImport(new Blob([new Uint8Array(3 * PIECE)]), server(3 * PIECE, isDown));
   expect(done).toMatchObject({ state: 'ready', received: 3 * PIECE });

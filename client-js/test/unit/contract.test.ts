@@ -62,7 +62,7 @@ function flatten({ table, tree }: TreeCase, contract: Contract, db: Db): Operati
 }
 
 describe('a contract', () => {
-  it.each(TREES)('stores and reads back: $name (S41)', (vector) => {
+  it.each(TREES)('stores and reads back: $name (C3)', (vector) => {
     const contract = contractOf(vector.contract);
     const db = emptyDatabase(contract);
     const rows: Record<string, Record<string, Json>[]> = {};
@@ -88,7 +88,7 @@ describe('a contract', () => {
     expect(readItems(db, contract.tables.get(vector.table)!, [])[0]!.tree).toEqual(vector.shown);
   });
 
-  it.each(CHECKS)('validates: $name (S42)', (vector) => {
+  it.each(CHECKS)('validates: $name (C5)', (vector) => {
     const table = contractOf(vector.contract).tables.get(vector.table)!;
     const row = table.columns.map((column) => decodeValue(vector.row[column] ?? null) as Value);
     const found = new RowValidator(contractOf(vector.contract)).errors(table, row, 'row');

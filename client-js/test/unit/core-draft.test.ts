@@ -31,7 +31,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     };
   }
 
-  it('are visible at once, and cancelling restores everything (S9)', () => {
+  it('are visible at once, and cancelling restores everything (E1, E2)', () => {
     const { db, core, draft, write, x } = setUp();
     const before = dump(db, core.tables.keys());
     write(draft, set('a', { x: 7 }), ['d', 'node', ['b']], ['i', 'node', ['n'], { code: 2 }]);
@@ -47,7 +47,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     );
   });
 
-  it('send one change per row, with only the differences (S10)', () => {
+  it('send one change per row, with only the differences (E3)', () => {
     const { core, draft, write } = setUp();
     for (let x = 2; x <= 50; x++) write(draft, set('a', { x, y: x % 2 }));
     write(
@@ -61,7 +61,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     expect(core.saveDraft(draft).changes).toEqual([['u', 'node', ['a'], { x: 50 }, { x: 1 }]]);
   });
 
-  it('send nothing if everything was reverted (S10)', () => {
+  it('send nothing if everything was reverted (E3)', () => {
     const { core, draft, write } = setUp();
     write(draft, set('a', { x: 7 }), ['d', 'node', ['b']]);
     write(draft, set('a', { x: 1 }), ['i', 'node', ['b'], { x: 2, y: 2, code: 2 }]);
@@ -69,7 +69,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     expect(core.saveDraft(draft).changes).toEqual([]);
   });
 
-  it('send a row that was deleted and inserted again as an update (S10)', () => {
+  it('send a row that was deleted and inserted again as an update (E3)', () => {
     const { core, draft, write } = setUp();
     write(draft, ['d', 'node', ['b']], ['i', 'node', ['b'], { x: 2, name: 'new' }]);
     expect(core.saveDraft(draft).changes).toEqual([
@@ -77,7 +77,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     ]);
   });
 
-  it('delete rows last, so that a moved row is not deleted with its former parent (S10)', () => {
+  it('delete rows last, so that a moved row is not deleted with its former parent (E3)', () => {
     const { db, core, draft, write } = setUp();
     core.addPending(['c', 1], core.edit((writer) => writer.apply(['i', 'link', [1], { target: 'a' }])).changes);
     write(draft, ['u', 'link', [1], { target: 'b' }], ['d', 'node', ['a']], ['u', 'link', [1], { weight: 3 }]);
@@ -90,7 +90,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     expect(db.all('SELECT target, weight FROM link')).toEqual([['b', 3]]);
   });
 
-  it('keep their edits when others write, and send the differences (S11)', () => {
+  it('keep their edits when others write, and send the differences (E4)', () => {
     const { core, draft, write, x } = setUp();
     write(draft, set('a', { x: 7, y: 8 }));
     core.receive([commit(2, ['u', 'node', ['a'], { x: 3, code: 5 }, { x: 1, code: 1 }])]);
@@ -98,7 +98,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     expect(core.saveDraft(draft).changes).toEqual([['u', 'node', ['a'], { x: 7, y: 8 }, { x: 3, y: 1 }]]);
   });
 
-  it('keep a value that another user set too and then changed again (S11)', () => {
+  it('keep a value that another user set too and then changed again (E4)', () => {
     const { core, draft, write, x } = setUp();
     write(draft, set('a', { x: 7 }));
     core.receive([commit(2, ['u', 'node', ['a'], { x: 7 }, { x: 1 }])]);
@@ -108,7 +108,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     expect(core.draft(draft).net.changes()).toEqual([['u', 'node', ['a'], { x: 7 }, { x: 4 }]]);
   });
 
-  it('do not keep a value that was reverted (S11)', () => {
+  it('do not keep a value that was reverted (E4)', () => {
     const { core, draft, write, x } = setUp();
     write(draft, set('a', { x: 7 }));
     write(draft, set('a', { x: 1 }));
@@ -116,7 +116,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     expect(x()).toBe(4);
   });
 
-  it('drop edits that no longer apply, and report them (S11)', () => {
+  it('report edits that no longer apply, and save the others (E5)', () => {
     const { core, draft, write } = setUp();
     write(draft, set('a', { x: 7 }), set('b', { x: 8 }));
     core.receive([commit(2, ['d', 'node', ['b'], null, { x: 2, y: 2, code: 2 }])]);
@@ -126,7 +126,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     expect(core.saveDraft(draft).changes).toEqual([['u', 'node', ['a'], { x: 7 }, { x: 1 }]]);
   });
 
-  it('stay on top of edits made while they are open (S12)', () => {
+  it('stay on top of edits made while they are open (E1)', () => {
     const { core, draft, write, x } = setUp();
     write(draft, set('a', { x: 7 }));
     const edited = core.edit((writer) => writer.apply(set('a', { x: 3, y: 3 })));
@@ -137,7 +137,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     expect(x()).toBe(3);
   });
 
-  it('are independent of each other (S12)', () => {
+  it('are independent of each other (E1)', () => {
     const { db, core, draft, write } = setUp();
     const second = core.openDraft();
     write(draft, set('a', { x: 7 }));
@@ -152,7 +152,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     expect(() => core.cancelDraft(draft)).toThrow('draft 1 is not open');
   });
 
-  it('stay open if they cannot be saved (S12)', () => {
+  it('stay open if they cannot be saved (E6)', () => {
     const { core, draft, write, x } = setUp();
     const second = core.openDraft();
     write(draft, ['i', 'node', ['n'], { x: 5 }]);
@@ -163,7 +163,7 @@ describe.each(ENGINES)('drafts on $name', (engine) => {
     expect(core.saveDraft(second).changes).toEqual([['u', 'node', ['n'], { x: 6 }, { x: 5 }]]);
   });
 
-  it('survive a statement that rolls back the whole transaction, also in a nested draft (S12)', () => {
+  it('survive a statement that rolls back the whole transaction, also in a nested draft (E1)', () => {
     const { db, core, draft, write } = setUp();
     const second = core.openDraft();
     write(draft, set('a', { x: 7 }));

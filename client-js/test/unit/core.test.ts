@@ -51,7 +51,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     ]);
   });
 
-  it('an edit that throws has no effect (S3)', () => {
+  it('an edit that throws has no effect (S4)', () => {
     const { db, core } = setUp();
     const before = dump(db, core.tables.keys());
     const edit = (): unknown =>
@@ -64,7 +64,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     expect(core.edit(() => undefined).changes).toEqual([]);
   });
 
-  it('an edit that its check rejects has no effect (S3)', () => {
+  it('an edit that its check rejects has no effect (S4)', () => {
     const { core, x } = setUp();
     const check = (): void => {
       throw new RangeError('too far');
@@ -92,12 +92,12 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     'UPDATE "a\'b" SET x = 1 FROM temp . `_CAPTURE_ON`',
     "UPDATE sqlite_sequence SET seq = 1 -- '",
     "WITH x AS (SELECT 1) UPDATE main/**/._sharelite SET version = 'x'",
-  ])('SQL cannot access internal tables: %s (S64)', (sql) => {
+  ])('SQL cannot access internal tables: %s (S8)', (sql) => {
     const { core } = setUp();
     expect(() => core.edit((writer) => void writer.sql(sql))).toThrow('not in the project');
   });
 
-  it('SQL can mention internal tables in string literals (S64)', () => {
+  it('SQL can mention internal tables in string literals (S8)', () => {
     const { core } = setUp();
     core.edit(
       (writer) =>
@@ -113,7 +113,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     'PRAGMA foreign_keys=0',
     '-- x\nROLLBACK',
     "DELETE FROM node WHERE id=';'; DROP TABLE node",
-  ])('rejects %s within a mutation (S3)', (sql) => {
+  ])('rejects %s within a mutation (S4)', (sql) => {
     const { core } = setUp();
     expect(() => core.edit((writer) => writer.sql(sql))).toThrow(CannotApply);
   });
@@ -186,7 +186,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     ]);
   });
 
-  it('a pending insert can take a unique value that swapped rows release (S5)', () => {
+  it('a pending insert can take a unique value that swapped rows release (S2)', () => {
     const tables = TABLES.map((sql) => sql.replace('name TEXT', 'name TEXT UNIQUE'));
     const db = engine.open(
       projectFile(engine, ["INSERT INTO node(id, name, code) VALUES('a', 'N', 1), ('b', 'B', 2)"], tables),
@@ -207,7 +207,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     ]);
   });
 
-  it('a pending edit stays applied on top of the server commits (S5)', () => {
+  it('a pending edit stays applied on top of the server commits (S2)', () => {
     const { core, x } = setUp();
     addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
     const rebased = core.receive([commit(2, [move(3, 1)])]);
@@ -216,14 +216,14 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     expect(rebased.touched.get('node')?.get('["a"]')).toEqual(new Set(['x']));
   });
 
-  it('a pending edit ends when its commit arrives (S5)', () => {
+  it('a pending edit ends when its commit arrives (S2)', () => {
     const { core, x } = setUp();
     addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
     core.receive([commit(2, [move(7, 1)], id(1)), commit(3, [move(8, 7)])]);
     expect([x(), core.pending]).toEqual([8, []]);
   });
 
-  it('a rejected edit is reverted without affecting others (S5)', () => {
+  it('a rejected edit is reverted without affecting others (S2)', () => {
     const { core, x } = setUp();
     addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
     addPending(core, 2, [['u', 'node', ['b'], { x: 8 }]]);
@@ -231,7 +231,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     expect([x('a'), x('b'), core.pending]).toEqual([1, 8, [id(2)]]);
   });
 
-  it('keeps a pending edit that currently cannot be applied until it is answered (S5)', () => {
+  it('keeps a pending edit that currently cannot be applied until it is answered (S2)', () => {
     const { core, x } = setUp();
     addPending(core, 1, [['u', 'node', ['b'], { x: 7 }]]);
     const gone: Change = ['d', 'node', ['b'], null, { x: 2, y: 2, code: 2 }];
@@ -242,7 +242,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     expect(x('b')).toBe(7);
   });
 
-  it('skips known commits and rejects a gap (S6)', () => {
+  it('skips known commits and rejects a gap (S1)', () => {
     const { core, x } = setUp();
     core.receive([commit(2, [move(3, 1)])]);
     core.receive([commit(2, [move(3, 1)]), commit(3, [move(4, 3)])]);
@@ -257,14 +257,14 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     ['a deleted row with different values', ['d', 'node', ['b'], null, { x: 2 }]],
     ['an unknown table', ['i', 'nope', ['a'], {}]],
     ['a dangling reference', ['i', 'link', [1], { target: 'z' }]],
-  ])('detects divergence from %s, and changes nothing (S6)', (_, change) => {
+  ])('detects divergence from %s, and changes nothing (S1)', (_, change) => {
     const { core, x } = setUp();
     addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
     expect(() => core.receive([commit(2, [move(3, 1, 'a')]), commit(3, [change])])).toThrow(Diverged);
     expect([x(), core.version, core.pending]).toEqual([7, 1, [id(1)]]);
   });
 
-  it('distinguishes the integer 3 from the real 3 when it compares old values (S6)', () => {
+  it('distinguishes the integer 3 from the real 3 when it compares old values (S1)', () => {
     const { core } = setUp();
     core.receive([commit(2, [['u', 'node', ['a'], { data: 3 }, { data: null }]])]);
     const change: Change = ['u', 'node', ['a'], { data: 'x' }, { data: 3.5 }];
@@ -273,7 +273,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     expect(core.version).toBe(3);
   });
 
-  it('applies commits without running cascades again (S6)', () => {
+  it('applies commits without running cascades again (S1)', () => {
     const { db, core } = setUp();
     core.receive([
       commit(2, [
@@ -285,7 +285,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     expect(db.all('SELECT x FROM "node.points"')).toEqual([[6]]);
   });
 
-  it('exports the confirmed rows with their version, without pending edits (S7)', () => {
+  it('exports the confirmed rows with their version, without pending edits (S2)', () => {
     const { core, x } = setUp();
     core.receive([commit(2, [move(3, 1)])]);
     addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
@@ -297,7 +297,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     expect(x()).toBe(7);
   });
 
-  it('transfers pending edits and drafts to a new file (S7)', () => {
+  it('transfers pending edits and drafts to a new file (S2)', () => {
     const { core } = setUp();
     addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
     const draft = core.openDraft();
@@ -314,7 +314,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     expect(() => new Core(db)).toThrow(/_sharelite/);
   });
 
-  it('applies a schema commit, and pending edits to the new tables (S8)', () => {
+  it('applies a schema commit, and pending edits to the new tables (S16)', () => {
     const { db, core } = setUp();
     addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
     addPending(core, 2, [['u', 'node', ['a'], { name: 'gone' }]]);
@@ -338,7 +338,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     expect(db.get('SELECT contract_hash, contract FROM _sharelite WHERE id=2')).toEqual(['h', '{"title":"t"}']);
   });
 
-  it('keeps the old tables if a schema commit fails (S8)', () => {
+  it('keeps the old tables if a schema commit fails (S16)', () => {
     const { core, x } = setUp();
     addPending(core, 1, [['u', 'node', ['a'], { x: 7 }]]);
     expect(() =>

@@ -39,7 +39,7 @@ const onlyDraft = ({ store }: Window): Draft => {
 };
 const valuesOfX = (windows: Window[]): (Tree | undefined)[] => windows.map(({ store }) => store.get(X));
 
-it('appears in all windows in the next frame and is not sent to the server (S400)', async () => {
+it('appears in all windows in the next frame and is not sent to the server (B11)', async () => {
   const env = new DraftScenario();
   const [one, two] = await env.openTwo();
   const seen: unknown[] = [];
@@ -53,7 +53,7 @@ it('appears in all windows in the next frame and is not sent to the server (S400
   expect(onlyDraft(two)).toMatchObject({ name: 'properties', scope: [A1], changes: [X], conflicts: [], state: 'open' });
 });
 
-it('is sent with every second update of a slider at 120 Hz, and with the last one (S400)', async () => {
+it('is sent with every second update of a slider at 120 Hz, and with the last one (B11)', async () => {
   const env = new DraftScenario();
   const [one, two] = await env.openTwo();
   const seen: unknown[] = [];
@@ -67,7 +67,7 @@ it('is sent with every second update of a slider at 120 Hz, and with the last on
   expect(seen).toEqual([1, 3, 5, 6]);
 });
 
-it('can be edited in any window and is saved as one undo step (S401)', async () => {
+it('can be edited in any window and is saved as one undo step (B11)', async () => {
   const env = new DraftScenario();
   const [one, two] = await env.openTwo();
   const [undoOne] = [createUndoManager(one.store), createUndoManager(two.store)];
@@ -92,7 +92,7 @@ it('can be edited in any window and is saved as one undo step (S401)', async () 
   ]);
 });
 
-it('is cancelled in all windows, together with nested drafts (S401)', async () => {
+it('is cancelled in all windows, together with nested drafts (B11)', async () => {
   const env = new DraftScenario();
   const [one, two] = await env.openTwo();
   const draft = one.store.draft();
@@ -111,7 +111,7 @@ it('is cancelled in all windows, together with nested drafts (S401)', async () =
   ]);
 });
 
-it('shows no intermediate value while a nested draft is saved (S401)', async () => {
+it('shows no intermediate value while a nested draft is saved (B11)', async () => {
   const env = new DraftScenario();
   const [one, two] = await env.openTwo();
   const draft = one.store.draft();
@@ -125,7 +125,7 @@ it('shows no intermediate value while a nested draft is saved (S401)', async () 
   expect([seen, onlyDraft(two).changes]).toEqual([[], [X]]);
 });
 
-it('is closed even if another window edits it at the same time (S401)', async () => {
+it('is closed even if another window edits it at the same time (B11)', async () => {
   const env = new DraftScenario();
   const [one, two] = await env.openTwo();
   const draft = one.store.draft();
@@ -137,7 +137,7 @@ it('is closed even if another window edits it at the same time (S401)', async ()
   expect([one.store.drafts, two.store.drafts, valuesOfX([one, two])]).toEqual([[], [], [0, 0]]);
 });
 
-it('converges if several windows edit it in one frame (S400)', async () => {
+it('converges if several windows edit it in one frame (B11)', async () => {
   const env = new DraftScenario();
   const windows = [...(await env.openTwo()), await env.open()];
   windows[0]!.store.draft().set(X, 1);
@@ -149,7 +149,7 @@ it('converges if several windows edit it in one frame (S400)', async () => {
   expect(windows.map((window) => onlyDraft(window).changes)).toEqual(Array(3).fill([X]));
 });
 
-it('is not also shown as a draft of another user if it is shared (S400)', async () => {
+it('is not also shown as a draft of another user if it is shared (B11)', async () => {
   const env = new DraftScenario();
   const [one, two] = await env.openTwo();
   const others = showDrafts(two.store);
@@ -161,7 +161,7 @@ it('is not also shown as a draft of another user if it is shared (S400)', async 
   expect([others.paths.size, valuesOfX([one, two])]).toEqual([0, [5, 5]]);
 });
 
-it('shows an invalid input in all windows, so that none saves without it (S401)', async () => {
+it('shows an invalid input in all windows, so that none saves without it (B11)', async () => {
   const env = new DraftScenario();
   const [one, two] = await env.openTwo();
   const draft = one.store.draft();
@@ -174,7 +174,7 @@ it('shows an invalid input in all windows, so that none saves without it (S401)'
   expect([draft.errors, valuesOfX([one, two])]).toEqual([[], [7, 7]]);
 });
 
-it('is reopened in all windows after the server has rejected it (S401)', async () => {
+it('is reopened in all windows after the server has rejected it (B11)', async () => {
   const env = new DraftScenario();
   const [one, two] = await env.openTwo();
   one.store.draft().set(X, 5);
@@ -199,7 +199,7 @@ it('is reopened in all windows after the server has rejected it (S401)', async (
   ]);
 });
 
-it('appears in windows that open later and stays when a window closes (S402)', async () => {
+it('appears in windows that open later and stays when a window closes (B11)', async () => {
   const env = new DraftScenario();
   const one = await env.open();
   one.store.draft(A1, { name: 'properties' }).set(X, 5);
@@ -212,7 +212,7 @@ it('appears in windows that open later and stays when a window closes (S402)', a
   expect([env.server.read('SELECT x FROM annotation'), env.server.version, two.store.drafts]).toEqual([[[5]], 3, []]);
 });
 
-it('is restored with its name, scope and nested drafts after all windows are closed (S98)', async () => {
+it('is restored with its name, scope and nested drafts after all windows are closed (B3)', async () => {
   const env = new DraftScenario();
   const one = await env.open();
   const draft = one.store.draft(A1, { name: 'panel' });
@@ -242,7 +242,7 @@ it('is restored with its name, scope and nested drafts after all windows are clo
   ]);
 });
 
-it('ends with the last window if it has no name, like an unfinished drag (S98)', async () => {
+it('ends with the last window if it has no name, like an unfinished drag (B3)', async () => {
   const env = new DraftScenario();
   const [one, two] = await env.openTwo();
   const session = one.store.draft([], { name: 'session' });
@@ -256,7 +256,7 @@ it('ends with the last window if it has no name, like an unfinished drag (S98)',
   expect([onlyDraft(again).changes, valuesOfX([again])]).toEqual([['annotation/a1/count'], [0]]);
 });
 
-it('is restored with conflicts, and keeps edits that no longer apply (S98)', async () => {
+it('is restored with conflicts, and keeps edits that no longer apply (B3)', async () => {
   const env = new DraftScenario();
   env.server.commit([['i', 'annotation', ['a2'], { name: 'Two', order: 'a1' }]]);
   const one = await env.open();
@@ -283,7 +283,7 @@ it('is restored with conflicts, and keeps edits that no longer apply (S98)', asy
   expect(again.store.get('annotation/a3/name')).toBe('Theirs');
 });
 
-it('is either open or saved wherever the browser crashes, never both (S403)', async () => {
+it('is either open or saved wherever the browser crashes, never both (B3)', async () => {
   const env = new DraftScenario();
   const one = await env.open();
   await env.goOffline();
@@ -311,7 +311,7 @@ it('is either open or saved wherever the browser crashes, never both (S403)', as
   expect([found[0], new Set(found.slice(1))]).toEqual(['1 open, 0 saved, 5', new Set(['0 open, 1 saved, 5'])]);
 });
 
-it('does not return after it was closed, although a frozen window has stored it (S403)', async () => {
+it('does not return after it was closed, although a frozen window has stored it (B3)', async () => {
   const env = new DraftScenario();
   const [one, two] = await env.openTwo();
   one.store.draft([], { name: 'panel' }).set(X, 5);
@@ -325,7 +325,7 @@ it('does not return after it was closed, although a frozen window has stored it 
   expect((await env.open()).store.drafts).toEqual([]);
 });
 
-it('can be reopened after a rejection, and is then persisted again (S401, S98)', async () => {
+it('can be reopened after a rejection, and is then persisted again (B3, B11)', async () => {
   const env = new DraftScenario();
   const one = await env.open();
   const draft = one.store.draft([], { name: 'panel' });
@@ -339,7 +339,7 @@ it('can be reopened after a rejection, and is then persisted again (S401, S98)',
   expect([onlyDraft(again).changes, again.store.rejected.list]).toEqual([[X], []]);
 });
 
-it('causes no download, even if a long text in it changes often (S376)', async () => {
+it('causes no download, even if a long text in it changes often (B1)', async () => {
   const env = new DraftScenario();
   const one = await env.open();
   const draft = one.store.draft([], { name: 'panel' });
@@ -350,7 +350,7 @@ it('causes no download, even if a long text in it changes often (S376)', async (
   expect([env.downloads, env.device.used < 1_500_000]).toEqual([1, true]);
 });
 
-it('is kept but not shown while its user may not write (S98)', async () => {
+it('is kept but not shown while its user may not write (B3)', async () => {
   const env = new DraftScenario();
   const one = await env.open();
   one.store.draft([], { name: 'panel' }).set(X, 5);
@@ -366,7 +366,7 @@ it('is kept but not shown while its user may not write (S98)', async () => {
   expect((await env.open()).store.drafts).toHaveLength(1);
 });
 
-it('is one draft if two windows open it under the same name at the same time (S403)', async () => {
+it('is one draft if two windows open it under the same name at the same time (B3)', async () => {
   const env = new DraftScenario();
   const [one, two] = await env.openTwo();
   const [mine, theirs] = [one, two].map(({ store }) => store.draft(A1, { name: 'properties' }));
@@ -379,7 +379,7 @@ it('is one draft if two windows open it under the same name at the same time (S4
   expect([theirs!.state, valuesOfX([one, two])]).toEqual(['cancelled', [0, 0]]);
 });
 
-it('is restored as one draft if two windows opened it under the same name at the same time (S403)', async () => {
+it('is restored as one draft if two windows opened it under the same name at the same time (B3)', async () => {
   const env = new DraftScenario();
   const windows = await env.openTwo();
   for (const { store } of windows) store.draft(A1, { name: 'panel' }).set(X, 5);
@@ -391,7 +391,7 @@ it('is restored as one draft if two windows opened it under the same name at the
   expect((await env.open()).store.drafts).toEqual([]);
 });
 
-it('has no conflicts with the same user in another window (S400)', async () => {
+it('has no conflicts with the same user in another window (B11)', async () => {
   const env = new DraftScenario();
   const [one, two] = await env.openTwo();
   one.store.draft().set(X, 5);

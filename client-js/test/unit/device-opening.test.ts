@@ -23,7 +23,7 @@ async function editedOffline(options: Partial<OpenOptions>): Promise<DeviceScena
 
 describe('a page finds its copy', () => {
   it.each([[['http://b', 'http://a']], [['http://b']], [['http://new', 'http://a']], [['HTTP://A:80/']]])(
-    'offline with the URLs %j (S720)',
+    'offline with the URLs %j (B1)',
     async (url) => {
       const env = await editedOffline({ url: ['http://a', 'http://b'] });
       expect((await env.open({ url })).store.get(X)).toBe(5);
@@ -38,7 +38,7 @@ describe('a page finds its copy', () => {
     ],
     [{ project: NAME }, { project: PROJECT }],
     [{ project: PROJECT }, { project: NAME }],
-  ])('online if %j becomes %j, and offline afterwards (S720)', async (before, after) => {
+  ])('online if %j becomes %j, and offline afterwards (B1)', async (before, after) => {
     const env = await editedOffline(before);
     await expect(env.open(after)).rejects.toMatchObject({ code: 'unreachable' });
     await env.goOnline();
@@ -48,7 +48,7 @@ describe('a page finds its copy', () => {
     for (const options of [before, after]) expect((await env.open(options)).store.get(X)).toBe(5);
   });
 
-  it('together with a window that opens at the same time with other URLs (S720)', async () => {
+  it('together with a window that opens at the same time with other URLs (B1)', async () => {
     const env = new DeviceScenario();
     const [one, two] = await Promise.all([env.open({ url: 'http://a' }), env.open({ url: 'http://b' })]);
     await env.goOffline();
@@ -57,7 +57,7 @@ describe('a page finds its copy', () => {
     expect(two.store.get(X)).toBe(5);
   });
 
-  it('to delete it, with other URLs (S390)', async () => {
+  it('to delete it, with other URLs (B10)', async () => {
     const env = await editedOffline({ url: 'http://old' });
     const other = new FakeServer(ENGINES[0]!, SCENE, 'b'.repeat(32));
     await (await env.open({ url: 'http://other', project: NAME }, other)).kill();
@@ -72,7 +72,7 @@ describe('a page finds its copy', () => {
 });
 
 describe('another server has a copy of its own', () => {
-  it('for a project with the same name (S721)', async () => {
+  it('for a project with the same name (B6)', async () => {
     const env = await editedOffline({ project: NAME });
     const other = new FakeServer(ENGINES[0]!, SCENE, 'b'.repeat(32));
     const { store } = await env.open({ url: 'http://other', project: NAME }, other);
@@ -80,7 +80,7 @@ describe('another server has a copy of its own', () => {
     expect((await env.open({ project: NAME })).store.get(X)).toBe(5);
   });
 
-  it('for a project that it has restored, and lists the unsent edits once (S722)', async () => {
+  it('for a project that it has restored, and lists the unsent edits once (B6)', async () => {
     const env = await editedOffline({});
     const restored = new FakeServer(ENGINES[0]!, SCENE, PROJECT, 'd'.repeat(32));
     const { store, kill } = await env.open({ url: 'http://restored' }, restored);
@@ -111,14 +111,14 @@ describe('a copy with an older contract', () => {
       { ...env.server.platform, ...env.device.window(), ...overrides },
     );
 
-  it.each([{}, { contract: 'scene' }, { contract: NEWER }])('opens with the current one (S723)', async (options) => {
+  it.each([{}, { contract: 'scene' }, { contract: NEWER }])('opens with the current one (B4)', async (options) => {
     const env = await outdated();
     await env.goOnline();
     const store = await open(env, options);
     expect([store.contract.document, store.get(X), env.downloads]).toEqual([NEWER, 5, 1]);
   });
 
-  it('opens offline, and gets the current one later (S724)', async () => {
+  it('opens offline, and gets the current one later (B4)', async () => {
     const env = await outdated();
     const store = await open(env, { contract: NEWER });
     expect([store.contract.document, store.get(X)]).toEqual([SCENE, 5]);
@@ -130,7 +130,7 @@ describe('a copy with an older contract', () => {
     [0, { contract: SCENE }],
     [3_000, {}],
     [15_000, { contract: NEWER }],
-  ])('waits %i ms for a silent server (S724)', async (limit, options) => {
+  ])('waits %i ms for a silent server (B4)', async (limit, options) => {
     const env = await outdated();
     let isOpen = false;
     const socket = vi.fn(env.server.platform.socket);
@@ -145,7 +145,7 @@ describe('a copy with an older contract', () => {
     expect(isOpen).toBe(true);
   });
 
-  it('opens if the changefeed does not deliver the current one (S724)', async () => {
+  it('opens if the changefeed does not deliver the current one (B4)', async () => {
     const env = await outdated();
     await env.goOnline();
     env.server.intercept = () => undefined;

@@ -14,7 +14,7 @@ const X = 'annotation/a1/x';
 const ONLY_EDITS = [expect.stringMatching(/^identity/), expect.stringMatching(/^log/)];
 
 describe('a project on the device', () => {
-  it('opens without a download and fetches only missing commits (S370)', async () => {
+  it('opens without a download and fetches only missing commits (B1)', async () => {
     const env = new DeviceScenario();
     const first = await env.open();
     env.server.commit([['u', 'annotation', ['a1'], { x: 1 }]]);
@@ -27,7 +27,7 @@ describe('a project on the device', () => {
     expect([store.get('annotation/a1'), store.status.version, env.downloads]).toMatchObject([{ x: 1, count: 2 }, 4, 1]);
   });
 
-  it('applies a stored contract change (S370)', async () => {
+  it('applies a stored contract change (B1)', async () => {
     const env = new DeviceScenario();
     const first = await env.open();
     const contract = {
@@ -51,7 +51,7 @@ describe('a project on the device', () => {
     expect([store.get('extra'), store.contract.hash]).toEqual([[{ id: 'e1' }], 'hash-2']);
   });
 
-  it('can be edited and reopened offline, and every edit arrives once (S371)', async () => {
+  it('can be edited and reopened offline, and every edit arrives once (B2)', async () => {
     const env = new DeviceScenario();
     await (await env.open()).kill();
     await env.goOffline();
@@ -84,7 +84,7 @@ describe('a project on the device', () => {
     expect((await env.open()).store.status.pending).toBe(0);
   });
 
-  it('does not repeat edits whose answers were lost (S104)', async () => {
+  it('does not repeat edits whose answers were lost (B2)', async () => {
     const env = new DeviceScenario();
     const first = await env.open();
     env.server.paused = true;
@@ -97,7 +97,7 @@ describe('a project on the device', () => {
     expect([store.get(X), store.status.pending, env.server.version]).toEqual([7, 0, 4]);
   });
 
-  it('resends unprocessed edits, in order per client (S32, S104)', async () => {
+  it('resends unprocessed edits, in order per client (S10, B2)', async () => {
     const env = new DeviceScenario();
     const first = await env.open();
     await env.goOffline();
@@ -112,7 +112,7 @@ describe('a project on the device', () => {
     expect([env.server.read('SELECT x FROM annotation'), store.get(X), store.status.pending]).toEqual([[[4]], 4, 0]);
   });
 
-  it('belongs to one user (S372)', async () => {
+  it('belongs to one user (B5)', async () => {
     const env = new DeviceScenario();
     const token = (sub: string): string => `.${btoa(JSON.stringify({ sub }))}.`;
     const first = await env.open({ device: true, token: token('ben') });
@@ -133,7 +133,7 @@ describe('a project on the device', () => {
   });
 
   it.each([{}, { token: 'an API key' }])(
-    'belongs to the user that the server names, if the page does not (S372)',
+    'belongs to the user that the server names, if the page does not (B5)',
     async (login) => {
       const env = new DeviceScenario();
       const open = (user: string): Promise<Window> => {
@@ -154,7 +154,7 @@ describe('a project on the device', () => {
   );
 
   it.each(['local', 'anonymous'])(
-    'opens offline for all users if it was loaded without a login, as %s (S372)',
+    'opens offline for all users if it was loaded without a login, as %s (B5)',
     async (user) => {
       const env = new DeviceScenario();
       env.server.welcomeOverrides = { user };
@@ -168,7 +168,7 @@ describe('a project on the device', () => {
     },
   );
 
-  it('sends no edits as another user (S372)', async () => {
+  it('sends no edits as another user (B5)', async () => {
     const env = new DeviceScenario();
     await (await env.open()).kill();
     await env.goOffline();
@@ -182,13 +182,13 @@ describe('a project on the device', () => {
     ]);
   });
 
-  it('stores nothing that was sent to another user (S372)', async () => {
+  it('stores nothing that was sent to another user (B5)', async () => {
     const env = new DeviceScenario();
     await expect(env.open({ device: { user: 'everyone' } })).rejects.toThrow("`device: { user: 'ben' }`");
     expect(env.device.names.filter((name) => name.startsWith('snapshot'))).toEqual([]);
   });
 
-  it('is downloaded again if it is damaged, and edits are kept (S373)', async () => {
+  it('is downloaded again if it is damaged, and edits are kept (B7)', async () => {
     const env = new DeviceScenario();
     const first = await env.open();
     await env.goOffline();
@@ -202,7 +202,7 @@ describe('a project on the device', () => {
     expect([env.downloads, store.status.pending, env.server.read('SELECT x FROM annotation')]).toEqual([2, 0, [[5]]]);
   });
 
-  it('is kept if the project cannot be opened for another reason (S373)', async () => {
+  it('is kept if the project cannot be opened for another reason (B7)', async () => {
     const env = new DeviceScenario();
     await (await env.open()).kill();
     await env.goOffline();
@@ -213,7 +213,7 @@ describe('a project on the device', () => {
     expect((await env.open()).store.get('annotation/a1/name')).toBe('One');
   });
 
-  it('is removed to make room for edits when the device is full, and `status` says so (S374)', async () => {
+  it('is removed to make room for edits when the device is full, and `status` says so (B8)', async () => {
     const env = new DeviceScenario();
     const { store, kill } = await env.open();
     await env.goOffline();
@@ -232,7 +232,7 @@ describe('a project on the device', () => {
     expect(env.server.read('SELECT x FROM annotation')).toEqual([[5]]);
   });
 
-  it('opens on a full device and is removed for the first new edit (S374)', async () => {
+  it('opens on a full device and is removed for the first new edit (B8)', async () => {
     const env = new DeviceScenario();
     const first = await env.open();
     await env.goOffline();
@@ -252,7 +252,7 @@ describe('a project on the device', () => {
     expect(env.server.read('SELECT x FROM annotation')).toEqual([[6]]);
   });
 
-  it('stores edits again as soon as there is room (S374)', async () => {
+  it('stores edits again as soon as there is room (B8)', async () => {
     const env = new DeviceScenario();
     const { store, kill } = await env.open();
     env.device.capacity = 0;
@@ -268,7 +268,7 @@ describe('a project on the device', () => {
     expect((await env.copy()).unsent.map(({ mutation }) => mutation.changes![0]![3])).toEqual([{ x: 5 }, { x: 6 }]);
   });
 
-  it('stores edits again without a new edit when there is room (S374)', async () => {
+  it('stores edits again without a new edit when there is room (B8)', async () => {
     const env = new DeviceScenario();
     const { store } = await env.open();
     env.device.capacity = 0;
@@ -281,7 +281,7 @@ describe('a project on the device', () => {
     expect(store.status.storage).toBe('device');
   });
 
-  it('is deleted when the user loses access, except for the edits (S375)', async () => {
+  it('is deleted when the user loses access, except for the edits (B9)', async () => {
     const env = new DeviceScenario();
     const { store, kill } = await env.open();
     await env.server.goodbye('forbidden', 'this project is not yours any more');
@@ -297,7 +297,7 @@ describe('a project on the device', () => {
     await expect(env.open()).rejects.toMatchObject({ code: 'unreachable' });
   });
 
-  it('is replaced by a newer file when its log has become long (S376)', async () => {
+  it('is replaced by a newer file when its log has become long (B1)', async () => {
     const env = new DeviceScenario();
     const first = await env.open();
     const note = 'long'.repeat(100_000);
@@ -310,7 +310,7 @@ describe('a project on the device', () => {
     expect([store.status.version, store.get('annotation/a1/note')]).toEqual([5, `${note}3`]);
   });
 
-  it.each([false, true])('drops finished edits of other windows when it is replaced (S376)', async (frozen) => {
+  it.each([false, true])('drops finished edits of other windows when it is replaced (B1)', async (frozen) => {
     const env = new DeviceScenario();
     const [one, two] = [await env.open(), await env.open()];
     env.server.rejectionOf = () => 'invalid';
@@ -332,7 +332,7 @@ describe('a project on the device', () => {
     expect([env.downloads, store.get(X), store.status.pending, store.rejected.list]).toEqual([2, 8, 0, []]);
   });
 
-  it('keeps the newest rights when it is replaced (S376)', async () => {
+  it('keeps the newest rights when it is replaced (B1)', async () => {
     const env = new DeviceScenario();
     const [one, two] = [await env.open(), await env.open()];
     two.freeze();
@@ -346,7 +346,7 @@ describe('a project on the device', () => {
     expect([env.downloads, (await env.open()).store.status.role]).toEqual([2, 'reader']);
   });
 
-  it('retries a failed download of the newer file (S376)', async () => {
+  it('retries a failed download of the newer file (B1)', async () => {
     const env = new DeviceScenario();
     const reported = vi.spyOn(console, 'error').mockReturnValue();
     const { fetch } = env.server.platform;
@@ -373,7 +373,7 @@ describe('a project on the device', () => {
     reported.mockRestore();
   });
 
-  it('is not shown under a name that now belongs to another project (S377)', async () => {
+  it('is not shown under a name that now belongs to another project (B6)', async () => {
     const env = new DeviceScenario();
     await (await env.open({ project: 'name:my scene' })).kill();
     const { fetch } = env.server.platform;
@@ -391,7 +391,7 @@ describe('a project on the device', () => {
     expect(env.device.names).toEqual(ONLY_EDITS);
   });
 
-  it('returns edits of a project that has lost its name (S377)', async () => {
+  it('returns edits of a project that has lost its name (B6)', async () => {
     const env = new DeviceScenario();
     const project = 'name:my scene';
     const first = await env.open({ project });
@@ -435,7 +435,7 @@ describe('a project on the device', () => {
 });
 
 describe('several windows', () => {
-  it('show edits of other windows before they are sent, also offline (S380)', async () => {
+  it('show edits of other windows before they are sent, also offline (B11)', async () => {
     const env = new DeviceScenario();
     const [one, two] = [await env.open(), await env.open()];
     await env.goOffline();
@@ -451,7 +451,7 @@ describe('several windows', () => {
     expect(env.server.version).toBe(4);
   });
 
-  it('send edits in the order in which the user made them (S382)', async () => {
+  it('send edits in the order in which the user made them (B12)', async () => {
     const env = new DeviceScenario();
     const [one, two] = [await env.open(), await env.open()];
     await env.goOffline();
@@ -474,7 +474,7 @@ describe('several windows', () => {
     for (const { store } of [one, two, later]) expect([store.get(X), store.status.pending]).toEqual([4, 0]);
   });
 
-  it('show edits that exist only in memory to a later window, and send them in order (S380, S382)', async () => {
+  it('show edits that exist only in memory to a later window, and send them in order (B11, B12)', async () => {
     const env = new DeviceScenario();
     const one = await env.open();
     await env.goOffline();
@@ -495,7 +495,7 @@ describe('several windows', () => {
     ]).toEqual(['memory', [[2, 3, 'Two']], []]);
   });
 
-  it('store the edits that other windows have only in memory (S245, S371)', async () => {
+  it('store the edits that other windows have only in memory (B2, B3)', async () => {
     const env = new DeviceScenario();
     const one = await env.open();
     expect(await env.delete(await env.copy())).toBeUndefined();
@@ -515,7 +515,7 @@ describe('several windows', () => {
     ]).toEqual([[[5]], [{ x: 4 }]]);
   });
 
-  it('show the newest edit regardless of the order of messages (S380)', async () => {
+  it('show the newest edit regardless of the order of messages (B11)', async () => {
     const env = new DeviceScenario();
     const [one, two, three] = [await env.open(), await env.open(), await env.open()];
     await env.goOffline();
@@ -531,7 +531,7 @@ describe('several windows', () => {
     expect([one, two, three].map(({ store }) => store.get(X))).toEqual([2, 2, 2]);
   });
 
-  it('can open at the same time, as after a restart of the browser (S371)', async () => {
+  it('can open at the same time, as after a restart of the browser (B2)', async () => {
     const env = new DeviceScenario();
     const before: Window[] = [];
     for (let i = 0; i < 6; i++) before.push(await env.open());
@@ -553,7 +553,7 @@ describe('several windows', () => {
     expect(env.server.version).toBe(8);
   });
 
-  it('show an edit of an earlier page once, also if two open at the same time (S380)', async () => {
+  it('show an edit of an earlier page once, also if two open at the same time (B11)', async () => {
     const env = new DeviceScenario();
     const first = await env.open();
     await env.goOffline();
@@ -573,7 +573,7 @@ describe('several windows', () => {
     expect((await opening).store.status.pending).toBe(1);
   });
 
-  it('do not show an old edit again that was made while they opened (S380)', async () => {
+  it('do not show an old edit again that was made while they opened (B11)', async () => {
     const env = new DeviceScenario();
     const one = await env.open();
     let release = (): void => undefined;
@@ -593,7 +593,7 @@ describe('several windows', () => {
   it.each([
     [0, 1],
     [1, 0],
-  ])('do not show an edit whose commit arrived first (S380)', async (from, to) => {
+  ])('do not show an edit whose commit arrived first (B11)', async (from, to) => {
     const env = new DeviceScenario();
     const windows = [await env.open()];
     // With other rights, the second window keeps its own connection.
@@ -609,7 +609,7 @@ describe('several windows', () => {
     expect([two.store.get(X), two.store.status.pending]).toEqual([7, 0]);
   });
 
-  it('pass their edits to the next page in order (S382)', async () => {
+  it('pass their edits to the next page in order (B12)', async () => {
     const env = new DeviceScenario();
     const windows = [await env.open(), await env.open()];
     await env.goOffline();
@@ -624,7 +624,7 @@ describe('several windows', () => {
     expect(env.server.read('SELECT x FROM annotation')).toEqual([[3]]);
   });
 
-  it('withdraw an edit that the server rejects (S380)', async () => {
+  it('withdraw an edit that the server rejects (B11)', async () => {
     const env = new DeviceScenario();
     const [one, two] = [await env.open(), await env.open()];
     const seen: unknown[] = [];
@@ -635,7 +635,7 @@ describe('several windows', () => {
     expect([seen, two.store.status.pending]).toEqual([[5, 0], 0]);
   });
 
-  it('report a rejection in the window that made the edit, even if another one sent it first (S382)', async () => {
+  it('report a rejection in the window that made the edit, even if another one sent it first (B12)', async () => {
     const env = new DeviceScenario();
     const [one, two] = [await env.open(), await env.open()];
     await env.goOffline();
@@ -655,7 +655,7 @@ describe('several windows', () => {
       expect([store.get(X), store.status.pending, store.rejected.list.length]).toEqual([0, 0, 1]);
   });
 
-  it('have one undo history (S381)', async () => {
+  it('have one undo history (B11)', async () => {
     const env = new DeviceScenario();
     const [one, two] = [await env.open(), await env.open()];
     const [undoOne, undoTwo] = [createUndoManager(one.store), createUndoManager(two.store)];
@@ -677,7 +677,7 @@ describe('several windows', () => {
     expect([one.store.get(X), undoOne.canRedo, env.server.read('SELECT x FROM annotation')]).toEqual([6, false, [[6]]]);
   });
 
-  it.each(['window', 'page'])('undo in a later %s restores what the server recorded (U8, S381)', async (later) => {
+  it.each(['window', 'page'])('undo in a later %s restores what the server recorded (U4, B11)', async (later) => {
     const env = new DeviceScenario();
     const one = await env.open();
     createUndoManager(one.store);
@@ -696,7 +696,7 @@ describe('several windows', () => {
     expect(store.get(X)).toBe(8);
   });
 
-  it('persist as many undo steps as fit for later pages (U7)', async () => {
+  it('persist as many undo steps as fit for later pages (B3)', async () => {
     const env = new DeviceScenario();
     const one = await env.open();
     const undo = createUndoManager(one.store, { depth: 3 });
@@ -725,7 +725,7 @@ describe('several windows', () => {
     expect(String(three.store.get('annotation/a1/note')).slice(0, 1)).toBe('b');
   });
 
-  it('end an undo step together (U1, S381)', async () => {
+  it('end an undo step together (U1, B11)', async () => {
     const env = new DeviceScenario();
     const [one, two] = [await env.open(), await env.open()];
     const [undoOne, undoTwo] = [createUndoManager(one.store), createUndoManager(two.store)];
@@ -739,7 +739,7 @@ describe('several windows', () => {
     expect(one.store.get(X)).toBe(5);
   });
 
-  it('send the edits of a window that was killed (S378)', async () => {
+  it('send the edits of a window that was killed (B13)', async () => {
     const env = new DeviceScenario();
     const [one, two] = [await env.open(), await env.open()];
     await env.goOffline();
@@ -758,7 +758,7 @@ describe('several windows', () => {
     expect(env.server.version).toBe(3);
   });
 
-  it('and later pages show the same rejected edits (S245)', async () => {
+  it('and later pages show the same rejected edits (B3)', async () => {
     const env = new DeviceScenario();
     const [one, two] = [await env.open(), await env.open()];
     env.server.rejectionOf = () => 'invalid';
@@ -780,7 +780,7 @@ describe('several windows', () => {
 describe('the copy of a user', () => {
   const token = (sub: string): string => `.${btoa(JSON.stringify({ sub }))}.`;
 
-  it('lists rejected edits as JSON, and is deleted with all projects (S390)', async () => {
+  it('lists rejected edits as JSON, and is deleted with all projects (B10)', async () => {
     const env = new DeviceScenario();
     const ben = { device: true, token: token('ben') };
     const { store, kill } = await env.open(ben);
@@ -811,7 +811,7 @@ describe('the copy of a user', () => {
     await expect(env.open(ben)).rejects.toMatchObject({ code: 'unreachable' });
   });
 
-  it('keeps the content of a rejected edit wherever the browser crashes (S245)', async () => {
+  it('keeps the content of a rejected edit wherever the browser crashes (B3)', async () => {
     const env = new DeviceScenario();
     const { store, kill } = await env.open();
     env.server.rejectionOf = () => 'invalid';
@@ -829,7 +829,7 @@ describe('the copy of a user', () => {
     }
   });
 
-  it('can be deleted for one project (S390)', async () => {
+  it('can be deleted for one project (B10)', async () => {
     const env = new DeviceScenario();
     const other = new FakeServer(ENGINES[0]!, SCENE, 'b'.repeat(32));
     await (await env.open({ project: 'name:my scene' })).kill();
@@ -840,7 +840,7 @@ describe('the copy of a user', () => {
     expect((await env.open({ project: 'b'.repeat(32) })).store.project).toBe('b'.repeat(32));
   });
 
-  it('can be deleted while windows are open, which continue in memory (S391)', async () => {
+  it('can be deleted while windows are open, which continue in memory (B10)', async () => {
     const env = new DeviceScenario();
     const [one, two] = [await env.open(), await env.open()];
     await env.goOffline();
@@ -861,7 +861,7 @@ describe('the copy of a user', () => {
     expect((await env.open()).store.status).toMatchObject({ storage: 'device', pending: 0 });
   });
 
-  it('is not reported as deleted while a frozen window has it open (S391)', async () => {
+  it('is not reported as deleted while a frozen window has it open (B10)', async () => {
     const env = new DeviceScenario();
     const { freeze } = await env.open();
     freeze();
@@ -873,7 +873,7 @@ describe('the copy of a user', () => {
   });
 });
 
-it('is not used if its worker fails (S246)', async () => {
+it('is not used if its worker fails (B8)', async () => {
   const env = new DeviceScenario();
   const deviceWorker = (): DeviceWorkerPort => {
     const port: DeviceWorkerPort = { send: () => port.broken(), onMessage: () => undefined, broken: () => undefined };
@@ -887,7 +887,7 @@ it('is not used if its worker fails (S246)', async () => {
   expect(store.status).toMatchObject({ connection: 'online', storage: 'memory' });
 });
 
-it('is read up to a damaged record (S379)', () => {
+it('is read up to a damaged record (B2)', () => {
   const texts = ['{"type":"push"}', 'grün', 'x'.repeat(300)];
   const bytes = encodeRecords(texts);
   const ends = texts.map((_, at) => encodeRecords(texts.slice(0, at + 1)).length);

@@ -46,7 +46,7 @@ function rows(view: string): string[][] {
   return all<HTMLTableRowElement>('tbody tr').map((row) => [...row.cells].map((cell) => cell.textContent));
 }
 
-it('shows the commits of all users as text, the newest first (S503)', async () => {
+it('shows the commits of all users as text, the newest first', async () => {
   await store.set(X, 2, { tag: 'drag' }).confirmed;
   server.commit([['u', 'annotation', ['a1'], { name: '<b>Two</b>' }]]);
   await waitForIdle();
@@ -58,19 +58,19 @@ it('shows the commits of all users as text, the newest first (S503)', async () =
   expect(rows('Commits')).toEqual([]);
 });
 
-it('shortens a large commit (S503)', async () => {
+it('shortens a large commit', async () => {
   await store.transact((t) => Array.from({ length: 20 }, (_, id) => t.insert('todo', { id, title: 'x'.repeat(1000) })))
     .confirmed;
   expect(rows('Commits')[0]![4]).toMatch(/^(\+ todo\/\d+ .{80}…\n){12}… \+8$/);
 });
 
-it('shows a rejected edit with its reason (S503)', async () => {
+it('shows a rejected edit with its reason', async () => {
   server.rejectionOf = () => 'conflict';
   await store.set(X, 2).confirmed;
   expect(rows('Rejected')[0]!.slice(1)).toEqual(['conflict', expect.stringContaining('annotation/a1 {"x":2}')]);
 });
 
-it('shows open subscriptions, the most expensive first (S503)', () => {
+it('shows open subscriptions, the most expensive first', () => {
   const unsubscribe = store.subscribe({ sql: 'SELECT x > 0 FROM annotation' }, () => undefined);
   store.subscribe(X, () => (server.clock.time += 7));
   store.set(X, 2);
@@ -83,12 +83,12 @@ it('shows open subscriptions, the most expensive first (S503)', () => {
   expect(rows('Subscriptions')).toHaveLength(1);
 });
 
-it('shows a draft with its changes and errors (S503)', () => {
+it('shows a draft with its changes and errors', () => {
   store.draft('annotation/a1', { name: 'panel' }).set(X, 5000);
   expect(rows('Drafts')).toEqual([['panel', 'annotation/a1', '0', expect.stringContaining(`${X}: 5000\n⚠`)]]);
 });
 
-it('keeps mutations pending while offline, and sends them at once afterwards (S503, S504)', async () => {
+it('keeps mutations pending while offline, and sends them at once afterwards (G6)', async () => {
   click('Simulate offline');
   const { confirmed } = store.set(X, 2, { tag: 'drag' });
   await server.clock.advance(60_000);
@@ -103,7 +103,7 @@ it('keeps mutations pending while offline, and sends them at once afterwards (S5
   expect(rows('Pending')).toEqual([]);
 });
 
-it('adds the latency to a round trip (S504)', async () => {
+it('adds the latency to a round trip (G6)', async () => {
   network.set({ latency: 1000 });
   store.set(X, 2);
   await server.clock.advance(999);
@@ -112,7 +112,7 @@ it('adds the latency to a round trip (S504)', async () => {
   expect(store.status.pending).toBe(0);
 });
 
-it('keeps the order of messages when the latency falls (S504)', async () => {
+it('keeps the order of messages when the latency falls (G6)', async () => {
   for (const latency of [3000, 100, 0]) {
     network.set({ latency });
     store.set('annotation/a1/count', latency);
@@ -121,7 +121,7 @@ it('keeps the order of messages when the latency falls (S504)', async () => {
   expect(server.pushes.map(({ id }) => id)).toEqual([1, 2, 3].map((counter) => [store.status.client, counter]));
 });
 
-it('shares the conditions with a window that opens later, in both directions (S504)', async () => {
+it('shares the conditions with a window that opens later, in both directions (G6)', async () => {
   const other = new SimulatedNetwork();
   network.set({ isOffline: true });
   for (const one of [network, other]) onTestFinished(one.share('windows'));

@@ -45,7 +45,7 @@ const CELLS: Cell[] = [
 ];
 
 describe.each(ENGINES)('the row digest on $name', (engine) => {
-  it('equals the digest of the server for the same cells (S16)', () => {
+  it('equals the digest of the server for the same cells', () => {
     const db = engine.open();
     db.exec(
       'CREATE TABLE t(id INTEGER PRIMARY KEY, v ANY, w TEXT) STRICT; CREATE TABLE _sharelite(id INTEGER PRIMARY KEY)',
@@ -55,7 +55,7 @@ describe.each(ENGINES)('the row digest on $name', (engine) => {
     expect(rowDigest(db)).toBe('be5ffff4b9d44ffc32584361f4cc48c0');
   });
 
-  it('does not depend on the order of rows (S16)', () => {
+  it('does not depend on the order of rows', () => {
     const digests = ['1, 2', '2, 1'].map((order) => {
       const db = engine.open();
       db.exec('CREATE TABLE t(k TEXT NOT NULL PRIMARY KEY, v ANY) STRICT');

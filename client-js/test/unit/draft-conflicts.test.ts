@@ -46,7 +46,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     return { server, store, draft, notified };
   }
 
-  it('marks properties that others changed, with both values (S90)', async () => {
+  it('marks properties that others changed, with both values (E4)', async () => {
     const { server, store, draft, notified } = await setUp();
     draft.set(A1, { x: 5, count: 1, text: { font: { size: 20 } } });
     const before = notified.times;
@@ -64,7 +64,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     expect(draft.changes).toEqual([X, 'annotation/a1/count']);
   });
 
-  it('has no conflict with its own user, with equal values, or after the other edit was reverted (S90)', async () => {
+  it('has no conflict with its own user, with equal values, or after the other edit was reverted (E4)', async () => {
     const { server, store, draft } = await setUp();
     draft.set(A1, { x: 5, count: 1 });
     await store.set(X, 3).confirmed;
@@ -80,7 +80,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     expect(draft.conflicts).toEqual([]);
   });
 
-  it('marks a row that it deletes and another user changed (S90)', async () => {
+  it('marks a row that it deletes and another user changed (E4)', async () => {
     const { server, draft } = await setUp();
     draft.transact((t) => t.delete('annotation/a2'));
     server.commit([['u', 'annotation', ['a2'], { x: 9 }]]);
@@ -90,7 +90,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     expect([draft.changes, draft.conflicts]).toEqual([[], []]);
   });
 
-  it('keeps edits of a deleted row and applies them when the row is restored (S91)', async () => {
+  it('keeps edits of a deleted row and applies them when the row is restored (E5)', async () => {
     const { server, store, draft } = await setUp(A1);
     draft.set(A1, { x: 5, note: 'mine' });
     server.commit([['d', 'annotation', ['a1']]]);
@@ -108,7 +108,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     expect(server.read("SELECT name, x, note FROM annotation WHERE id='a1'")).toEqual([['Back', 5, 'mine']]);
   });
 
-  it('keeps items that it added to a deleted row, and can be saved without them (S91)', async () => {
+  it('keeps items that it added to a deleted row, and can be saved without them (E5)', async () => {
     const { server, store, draft } = await setUp();
     const point = 'annotation/a1/points/p2';
     draft.set('annotation/a2/x', 7);
@@ -130,7 +130,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     expect(server.read('SELECT id, x FROM annotation')).toEqual([['a2', 7]]);
   });
 
-  it('reports a new row that references a deleted one, and can be saved after it is corrected (S93)', async () => {
+  it('reports a new row that references a deleted one, and can be saved after it is corrected (E6)', async () => {
     const server = new FakeServer(engine, LAYERS);
     server.commit([
       ['i', 'layer', ['l1'], {}],
@@ -148,7 +148,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     expect(server.read('SELECT id, x, layer FROM thing')).toEqual([['n1', 3, 'l1']]);
   });
 
-  it('applies edits to a restored row as far as possible, and the rest later (S91)', async () => {
+  it('applies edits to a restored row as far as possible, and the rest later (E5)', async () => {
     const server = new FakeServer(engine, LAYERS);
     server.commit([
       ['i', 'layer', ['l2'], {}],
@@ -175,7 +175,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     expect([draft.changes.length, draft.lost]).toEqual([3, []]);
   });
 
-  it('keeps new rows whose keys reference each other (S91)', async () => {
+  it('keeps new rows whose keys reference each other (E5)', async () => {
     const named = (references: string): object => list({ id: { type: 'string', 'x-sql': { references } } });
     const server = new FakeServer(engine, {
       type: 'object',
@@ -188,7 +188,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     expect([draft.changes, draft.lost]).toEqual([['user/u1', 'profile/u1'], []]);
   });
 
-  it('can be saved without a deleted row, and reports skipped rows (S91)', async () => {
+  it('can be saved without a deleted row, and reports skipped rows (E5)', async () => {
     const { server, draft } = await setUp();
     draft.set(X, 5);
     draft.set('annotation/a2/x', 6);
@@ -201,7 +201,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     expect(draft.state).toBe('saved');
   });
 
-  it('is merged with the edit of another user by property: the last save wins (S90)', async () => {
+  it('is merged with the edit of another user by property: the last save wins (E4)', async () => {
     const { server, draft } = await setUp(A1);
     const other = await connectStore(server);
     const theirs = other.draft(A1);
@@ -214,7 +214,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     expect(server.read("SELECT x, count, note FROM annotation WHERE id='a1'")).toEqual([[8, 1, 'theirs']]);
   });
 
-  it('lists edits of dropped properties as lost, and gets new properties at once (S92)', async () => {
+  it('lists edits of dropped properties as lost, and gets new properties at once (E5)', async () => {
     const { server, store, draft } = await setUp(A1);
     draft.set(A1, { x: 5, note: 'mine' });
     const properties = {
@@ -243,7 +243,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     expect([draft.changes, store.get(X)]).toEqual([['annotation/a1/fresh'], 0]);
   });
 
-  it('names the row of an edit whose table was dropped (S92)', async () => {
+  it('names the row of an edit whose table was dropped (E5)', async () => {
     const { server, draft } = await setUp();
     draft.transact((t) => void t.insert('todo', { id: 5, title: 'mine' }));
     const { todo: _, ...properties } = SCENE.properties;
@@ -257,7 +257,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     expect(draft.lost).toMatchObject([{ path: 'todo/5', code: 'invalid' }]);
   });
 
-  it('lists edits of dropped properties as lost in each nested draft (S92)', async () => {
+  it('lists edits of dropped properties as lost in each nested draft (E5)', async () => {
     const { server, store, draft } = await setUp();
     draft.set(A1, { x: 5, note: 'outer' });
     const inner = draft.draft(A1);
@@ -294,7 +294,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     expect(store.get(A1)).toMatchObject({ x: 5, count: 2 });
   });
 
-  it('reports validation errors with path and code before it is saved (S93)', async () => {
+  it('reports validation errors with path and code before it is saved (E6)', async () => {
     const { draft } = await setUp();
     draft.set('annotation/a1/anchor/offset', 3);
     draft.set(X, 2000);
@@ -321,7 +321,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     expect(draft.errors).toEqual([]);
   });
 
-  it('is reopened with its content and errors after the server rejected it (S94)', async () => {
+  it('is reopened with its content and errors after the server rejected it (E11)', async () => {
     const { server, store, draft } = await setUp();
     const before = JSON.stringify(store.get('annotation'));
     draft.transact((t) => {
@@ -352,7 +352,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     ]);
   });
 
-  it('rejects writes outside its scope (S95)', async () => {
+  it('rejects writes outside its scope (E7)', async () => {
     const { store, draft } = await setUp([A1, 'scene/grid']);
     draft.set(X, 5);
     draft.set('scene/grid/step', 5);
@@ -367,7 +367,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     expect(() => store.draft('nowhere/x')).toThrow('nowhere');
   });
 
-  it('restricts nested drafts to its scope (S95)', async () => {
+  it('restricts nested drafts to its scope (E7)', async () => {
     const { draft } = await setUp([A1, 'scene/grid']);
     expect(() => draft.draft(['annotation/a1/points', 'annotation/a2'])).toThrow(
       'annotation/a2 is outside the scope of this draft',
@@ -378,7 +378,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     ]);
   });
 
-  it('writes, resolves and reverts a property with any name (S95)', async () => {
+  it('writes, resolves and reverts a property with any name (E7)', async () => {
     const properties = { id: { type: 'string' }, 'km/h': { type: 'number' }, 'load%': { type: 'number' } };
     const server = new FakeServer(engine, {
       type: 'object',
@@ -402,7 +402,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     }
   });
 
-  it('can have nested drafts, which are merged into it or discarded (S96)', async () => {
+  it('can have nested drafts, which are merged into it or discarded (E8)', async () => {
     const { server, store, draft } = await setUp();
     draft.set(X, 5);
     const sibling = store.draft();
@@ -425,7 +425,7 @@ describe.each(ENGINES)('a draft with concurrent edits on $name', (engine) => {
     expect(server.pushes).toEqual([]);
   });
 
-  it('keeps its conflicts and edits when the project is loaded again (S97)', async () => {
+  it('keeps its conflicts and edits when the project is loaded again (E4)', async () => {
     const { server, store, draft } = await setUp();
     draft.set(A1, { x: 5, count: 1 });
     server.reachable = false;

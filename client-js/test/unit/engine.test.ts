@@ -33,7 +33,7 @@ describe.each(ENGINES)('$name', (engine) => {
     return db;
   };
 
-  it.each(CELLS)('stores and reads %s without loss (S1)', (_, cell, type) => {
+  it.each(CELLS)('stores and reads %s without loss (S5)', (_, cell, type) => {
     const db = setUp('create table t(a any) strict');
     db.run('insert into t values (?)', [cell]);
     expect(db.get('select typeof(a), a, a is ? from t', [cell])).toEqual([
@@ -43,7 +43,7 @@ describe.each(ENGINES)('$name', (engine) => {
     ]);
   });
 
-  it('stores minus zero as zero (S1)', () => {
+  it('stores minus zero as zero (S5)', () => {
     const db = setUp('create table t(a real) strict');
     db.run('insert into t values (?)', [-0]);
     expect(Object.is(db.get('select a from t')?.[0], 0)).toBe(true);
@@ -55,12 +55,12 @@ describe.each(ENGINES)('$name', (engine) => {
     ['65 bits', 2n ** 63n],
     ['undefined', undefined],
     ['a Date', new Date(0)],
-  ])('rejects %s (S1)', (_, cell) => {
+  ])('rejects %s (S5)', (_, cell) => {
     const db = setUp('create table t(a any) strict');
     expect(() => db.run('insert into t values (?)', [cell as never])).toThrow(RangeError);
   });
 
-  it('accepts true and false as 1 and 0, like SQL (S1)', () => {
+  it('accepts true and false as 1 and 0, like SQL (S5)', () => {
     const db = setUp('create table t(a integer) strict');
     for (const cell of [true, false]) db.run('insert into t values (?)', [cell as never]);
     expect(db.all('select a, a = ? from t', [true as never])).toEqual([
@@ -69,12 +69,12 @@ describe.each(ENGINES)('$name', (engine) => {
     ]);
   });
 
-  it('a large parameter is compared with its type (S1)', () => {
+  it('a large parameter is compared with its type (S5)', () => {
     const db = setUp('create table t(a any) strict', "insert into t values ('4294967296')");
     expect(db.all('select 1 from t where a = ?', [2 ** 32])).toEqual([]);
   });
 
-  it('never runs stored triggers, only TEMP ones (S2)', () => {
+  it('never runs stored triggers, only TEMP ones (Q15)', () => {
     const file = setUp(
       'create table t(a); create table log(a)',
       `create trigger x after insert on t begin insert into log values ('file'); end`,
@@ -85,7 +85,7 @@ describe.each(ENGINES)('$name', (engine) => {
     expect(db.all('select a from log')).toEqual([['temp']]);
   });
 
-  it('exports the stored triggers (S2)', () => {
+  it('exports the stored triggers (Q15)', () => {
     const file = setUp('create table t(a)', 'create trigger x after insert on t begin select 1; end').export();
     const again = engine.open(engine.open(file).export());
     again.storedTriggers(true);

@@ -28,7 +28,7 @@ function statesOf(store: Store): string[] {
 describe('values that cannot be sent', () => {
   const unknownTable: Expectation[] = [{ kind: '=', table: 'nowhere', key: [1], cells: {} }];
 
-  it('leave no gap in the counters (S60)', async () => {
+  it('leave no gap in the counters (S4)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     expect(() => store.call('count', { from: 1n })).toThrow(TypeError);
@@ -36,7 +36,7 @@ describe('values that cannot be sent', () => {
     expect(counters(server)).toEqual([1]);
   });
 
-  it('include text with half of a surrogate pair (S60)', async () => {
+  it('include text with half of a surrogate pair (S4)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     const half = 'renamed to \ud83d';
@@ -55,7 +55,7 @@ describe('values that cannot be sent', () => {
     });
   });
 
-  it('are rejected before the edit, and a draft stays open (S60)', async () => {
+  it('are rejected before the edit, and a draft stays open (S4)', async () => {
     const store = await connectStore(createServer());
     expect(() => store.set(X, 5, { expect: unknownTable })).toThrow('there is no table nowhere');
     const draft = store.draft();
@@ -68,7 +68,7 @@ describe('values that cannot be sent', () => {
 });
 
 describe('mutations that were not processed', () => {
-  it('are resent from the first one, regardless of the order of answers (S32)', async () => {
+  it('are resent from the first one, regardless of the order of answers (S10)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     let next = 1;
@@ -95,7 +95,7 @@ describe('mutations that were not processed', () => {
     expect(counters(server)).toEqual([1, 2, 1, 2]);
   });
 
-  it('delay later mutations (S32)', async () => {
+  it('delay later mutations (S10)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     server.rejectionOf = (push) => (counter(push) === 1 ? 'unavailable' : 'out_of_order');
@@ -106,7 +106,7 @@ describe('mutations that were not processed', () => {
     expect(counters(server)).toEqual([1]);
   });
 
-  it('are sent again if the response is truncated (S61)', async () => {
+  it('are sent again if the response is truncated (S10)', async () => {
     const server = createServer();
     let hasFailed = false;
     const fetch = async (url: string, init?: RequestInit): Promise<Response> => {
@@ -127,7 +127,7 @@ describe('mutations that were not processed', () => {
     expect(counters(server)).toEqual([1, 1]);
   });
 
-  it('are sent again after an unrelated error response (S32)', async () => {
+  it('are sent again after an unrelated error response (S10)', async () => {
     const server = createServer();
     const fetch = async (url: string, init?: RequestInit): Promise<Response> => {
       if (init?.method !== 'POST' || server.requests.at(-1) === 'refused') return server.platform.fetch!(url, init);
@@ -149,7 +149,7 @@ describe('mutations that were not processed', () => {
     expect(await answer).toMatchObject({ kind: 'committed' });
   });
 
-  it('are sent again after the token function failed, followed by later ones (S32)', async () => {
+  it('are sent again after the token function failed, followed by later ones (S10)', async () => {
     const server = createServer();
     const reported = vi.spyOn(console, 'error').mockReturnValue();
     const failure = new Error('no session');
@@ -167,7 +167,7 @@ describe('mutations that were not processed', () => {
     reported.mockRestore();
   });
 
-  it('are sent again after a timeout if a request gets no response (S32)', async () => {
+  it('are sent again after a timeout if a request gets no response (S10)', async () => {
     const server = createServer();
     let arrives = true;
     const requests: RequestInit[] = [];
@@ -205,7 +205,7 @@ describe('mutations that were not processed', () => {
 });
 
 describe('a page with delayed timers', () => {
-  it('keeps a connection on which the server answers (S62)', async () => {
+  it('keeps a connection on which the server answers (S14)', async () => {
     const server = createServer();
     const states = statesOf(await connectStore(server));
     for (let minutes = 0; minutes < 5; minutes++) {
@@ -219,13 +219,13 @@ describe('a page with delayed timers', () => {
 });
 
 describe('closing', () => {
-  it('is rejected within a transaction (S38)', async () => {
+  it('is rejected within a transaction', async () => {
     const store = await connectStore(createServer());
     expect(() => store.transact(() => store.close())).toThrow('a transaction is running');
     expect(store.get(X)).toBe(0);
   });
 
-  it('in a callback stops all later notifications (S38)', async () => {
+  it('in a callback stops all later notifications', async () => {
     const server = createServer();
     const store = await connectStore(server);
     const states = statesOf(store);
@@ -235,7 +235,7 @@ describe('closing', () => {
     expect(states).toEqual(['closed']);
   });
 
-  it('while the project is loaded again does not reconnect (S38)', async () => {
+  it('while the project is loaded again does not reconnect', async () => {
     const server = createServer();
     const store = await connectStore(server);
     server.intercept = (text) => (text.includes('"commits"') ? undefined : text);
@@ -250,7 +250,7 @@ describe('closing', () => {
 });
 
 describe('a default', () => {
-  it('is frozen like all values that are read (S20)', async () => {
+  it('is frozen like all values that are read (S6)', async () => {
     const store = await connectStore(createServer());
     const { tags } = store.get('annotation/a1') as { tags: string[] };
     expect([tags, store.get('annotation/a1/tags')].map(Object.isFrozen)).toEqual([true, true]);

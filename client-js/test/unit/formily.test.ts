@@ -20,7 +20,7 @@ async function setUp(): Promise<{ server: FakeServer; store: Store }> {
 }
 
 describe('a formily schema', () => {
-  it('chooses components by type, and the contract can override them (S75)', () => {
+  it('chooses components by type, and the contract can override them (G4)', () => {
     const properties = {
       id: { type: 'string' },
       size: { type: 'number', minimum: 0, maximum: 9, 'x-reactions': '{{dim}}', 'x-sql': { index: true } },
@@ -45,7 +45,7 @@ describe('a formily schema', () => {
 });
 
 describe('a formily form', () => {
-  it('writes input to a draft and saves it as one mutation (S75)', async () => {
+  it('writes input to a draft and saves it as one mutation (G4)', async () => {
     const { server, store } = await setUp();
     const { form, save } = saved(bindForm(store, 'annotation/a1'));
     const size = form.createField({ name: 'size', basePath: 'text.font' });
@@ -59,7 +59,7 @@ describe('a formily form', () => {
     ]);
   });
 
-  it('shows remote changes and linked fields without writing them back (S75)', async () => {
+  it('shows remote changes and linked fields without writing them back (G4)', async () => {
     const { server, store } = await setUp();
     const seen: unknown[] = [];
     const form = createForm({ effects: () => onFieldValueChange('x', (field) => seen.push((field as Field).value)) });
@@ -71,7 +71,7 @@ describe('a formily form', () => {
     bound.cancel();
   });
 
-  it('saves values set by reactions, resets and the application together with the input (S75)', async () => {
+  it('saves values set by reactions, resets and the application together with the input (G4)', async () => {
     const { server, store } = await setUp();
     const form = createForm({
       effects: () => onFieldValueChange('x', ({ value }: Field) => form.setValuesIn('count', value * 2)),
@@ -89,7 +89,7 @@ describe('a formily form', () => {
     expect(server.pushes).toMatchObject([{ changes: [['u', 'annotation', ['a1'], { x: 5, name: 'Two' }]] }]);
   });
 
-  it('shows an invalid value at its field and saves nothing until it is valid (S75)', async () => {
+  it('shows an invalid value at its field and saves nothing until it is valid (G4)', async () => {
     const { server, store } = await setUp();
     const bound = bindForm(store, 'annotation/a1');
     const [x, own] = ['x', 'confirmed'].map((name) => bound.form.createField({ name }));
@@ -105,7 +105,7 @@ describe('a formily form', () => {
     expect([x!.selfErrors, x!.value, server.pushes]).toEqual([[], 1, []]);
   });
 
-  it('edits the items of a nested list, including new ones (S75)', async () => {
+  it('edits the items of a nested list, including new ones (G4)', async () => {
     const { server, store } = await setUp();
     const { form, save } = saved(bindForm(store, 'annotation/a1'));
     const points: ArrayField = form.createArrayField({ name: 'points' });
@@ -123,7 +123,7 @@ describe('a formily form', () => {
     expect(points.value.map(({ id }: { id: string }) => id)).toEqual(['p2']);
   });
 
-  it('shows validation errors, conflicts and other editors at the field (S75)', async () => {
+  it('shows validation errors, conflicts and other editors at the field (G4)', async () => {
     const { server, store } = await setUp();
     const bound = bindForm(store, 'annotation/a1');
     const field = bound.form.createField({ name: 'x' });
@@ -147,7 +147,7 @@ describe('a formily form', () => {
     expect(store.drafts).toEqual([]);
   });
 
-  it('accepts any spelling of the path of its row, and does not disturb typing (S75)', async () => {
+  it('accepts any spelling of the path of its row, and does not disturb typing (G4)', async () => {
     const { server, store } = await setUp();
     server.commit([['i', 'annotation', ['Größe 1'], { name: 'One', order: 'a1' }]]);
     await waitForIdle();
@@ -165,7 +165,7 @@ describe('a formily form', () => {
     expect([field.value, bound.form.values.note]).toEqual(['12 k', 'hers']);
   });
 
-  it('keeps every number exactly, and reports invalid ones (S75)', async () => {
+  it('keeps every number exactly, and reports invalid ones (G4)', async () => {
     const { server, store } = await setUp();
     server.commit([['u', 'annotation', ['a1'], { count: 2n ** 60n }]]);
     await waitForIdle();
@@ -180,7 +180,7 @@ describe('a formily form', () => {
     expect([x!.selfErrors, x!.value, store.get('annotation/a1/x')]).toEqual([['x must be a finite number'], NaN, 1]);
   });
 
-  it('accepts numbers as text, shows them as typed, and resets an emptied field (S251)', async () => {
+  it('accepts numbers as text, shows them as typed, and resets an emptied field (G5)', async () => {
     const { store } = await setUp();
     const { form } = bindForm(store, 'annotation/a1');
     const x = form.createField({ name: 'x' });
@@ -197,14 +197,14 @@ describe('a formily form', () => {
     ]);
   });
 
-  it('stores the Date of a picker as text (S75)', async () => {
+  it('stores the Date of a picker as text (G4)', async () => {
     const { store } = await setUp();
     const { form } = bindForm(store, 'annotation/a1');
     await form.createField({ name: 'note' }).onInput(new Date(0));
     expect(store.get('annotation/a1/note')).toBe('1970-01-01T00:00:00.000Z');
   });
 
-  it('shows a server rejection at the field if there is no draft (S75)', async () => {
+  it('shows a server rejection at the field if there is no draft (G4)', async () => {
     const { server, store } = await setUp();
     const bound = bindForm(store, 'annotation/a1', { draft: false });
     const field = bound.form.createField({ name: 'x' });

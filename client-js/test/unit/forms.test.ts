@@ -55,7 +55,7 @@ describe('fields of a contract', () => {
     },
   };
 
-  it('have title, type, limits and choices, and pass on `x-` keywords (S73)', () => {
+  it('have title, type, limits and choices, and pass on `x-` keywords (G4)', () => {
     const [id, size, board, look, points] = fieldsAt(document, 'sign/1').fields;
     expect(id).toMatchObject({ kind: 'string', title: 'Id', readOnly: true, extra: {} });
     expect(size).toMatchObject({
@@ -76,7 +76,7 @@ describe('fields of a contract', () => {
     expect(points).toMatchObject({ kind: 'list', fields: [{ name: 'id' }, { name: 'x', step: 0.5 }] });
   });
 
-  it('have the kinds that the contract reference names (S73)', () => {
+  it('have the kinds that the contract reference names (G4)', () => {
     const page = readFileSync(new URL('../../../docs/contract.md', import.meta.url), 'utf8');
     const contract = JSON.parse(/^```json\n([\s\S]*?)^```/m.exec(page)![1]!) as Record<string, unknown>;
     const shown = [...page.matchAll(/ \| `([\w/]+)` \| `(\w+)` \|$/gm)].map(
@@ -86,7 +86,7 @@ describe('fields of a contract', () => {
     for (const [path, kind] of shown) expect([path, fieldsAt(contract, path).kind]).toEqual([path, kind]);
   });
 
-  it('can be listed for a list, an object or one property (S73)', () => {
+  it('can be listed for a list, an object or one property (G4)', () => {
     expect(fieldsAt(document, 'sign').kind).toBe('list');
     expect(fieldsAt(document, 'sign/1/look/ink').choices).toEqual(['red', 'blue']);
     expect(() => fieldsAt(document, 'sign/1/none')).toThrow('no property none');
@@ -94,7 +94,7 @@ describe('fields of a contract', () => {
 });
 
 describe('a bound field', () => {
-  it('shows and writes its property, and whether it differs from the default (S74)', async () => {
+  it('shows and writes its property, and whether it differs from the default (G4)', async () => {
     const { server, store } = await setUp();
     const field = bindField(store, 'annotation/a1/text/font/size');
     const states = recordStates(field);
@@ -109,7 +109,7 @@ describe('a bound field', () => {
     expect(server.pushes).toHaveLength(2);
   });
 
-  it('writes to its draft, and marks changes by others (S74)', async () => {
+  it('writes to its draft, and marks changes by others (G4)', async () => {
     const { server, store } = await setUp();
     const draft = store.draft('annotation/a1');
     const field = bindField(store, 'annotation/a1/x', { draft });
@@ -127,7 +127,7 @@ describe('a bound field', () => {
     expect([states.at(-1)!.value, states.at(-1)!.drafted, states.at(-1)!.conflict]).toEqual([7, false, undefined]);
   });
 
-  it('finds conflicts, changes, errors and editors for any spelling of its path (S74)', async () => {
+  it('finds conflicts, changes, errors and editors for any spelling of its path (G4)', async () => {
     const { server, store } = await setUp();
     const draft = store.draft('annotation/a1');
     const field = bindField(store, 'annotation/a1/text.font.size', { draft });
@@ -152,7 +152,7 @@ describe('a bound field', () => {
     expect(field.get()).toMatchObject({ value: 7, drafted: false, conflict: undefined });
   });
 
-  it('shows validation errors of the draft or the server until it is written again (S74)', async () => {
+  it('shows validation errors of the draft or the server until it is written again (G4)', async () => {
     const { server, store } = await setUp();
     const draft = store.draft();
     const drafted = bindField(store, 'annotation/a1/text/font/size', { draft });
@@ -176,7 +176,7 @@ describe('a bound field', () => {
     expect(field.get().errors).toEqual([]);
   });
 
-  it('shows a rejection of its property in every panel until the value changes (S74)', async () => {
+  it('shows a rejection of its property in every panel until the value changes (G4)', async () => {
     const { server, store } = await setUp();
     const panels = [bindField(store, 'annotation/a1/x'), bindField(store, 'annotation/a1/x')];
     const other = bindField(store, 'annotation/a1/name');
@@ -195,7 +195,7 @@ describe('a bound field', () => {
     expect(panels.map((field) => field.get().errors)).toEqual([[], []]);
   });
 
-  it('shows only the rejection of its own property among twenty (S74)', async () => {
+  it('shows only the rejection of its own property among twenty (G4)', async () => {
     const { server, store } = await setUp();
     const fields = ['x', 'count'].map((name) => bindField(store, `annotation/a1/${name}`));
     fields.forEach(recordStates);
@@ -213,7 +213,7 @@ describe('a bound field', () => {
     ]);
   });
 
-  it('uses a custom write function (S74)', async () => {
+  it('uses a custom write function (G4)', async () => {
     const { server, store } = await setUp();
     const write = (path: string, value: Tree): Sent =>
       store.transact((t) => [path, 'annotation/a1/count'].forEach((one) => t.set(one, value)));
@@ -224,7 +224,7 @@ describe('a bound field', () => {
     expect([server.pushes.length, field.get().value, store.get('annotation/a1/count')]).toEqual([1, 5, 5]);
   });
 
-  it('shows its other editors (S74)', async () => {
+  it('shows its other editors (G4)', async () => {
     const { server, store } = await setUp();
     const field = bindField(store, 'annotation/a1/x');
     recordStates(field);

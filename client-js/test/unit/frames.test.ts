@@ -18,7 +18,7 @@ describe.each(ENGINES)('observers on $name', (engine) => {
     return { server, store: await connectStore(server), frame: () => server.clock.advance(16) };
   }
 
-  it('can be notified once per frame, with the newest value, its origin and every path (O1)', async () => {
+  it('can be notified once per frame, with the newest value, its origin and every path (O6)', async () => {
     const { server, store, frame } = await setUp();
     const notifications: unknown[] = [];
     const record = (value: unknown, { origin, tag, paths }: ChangeInfo): void =>
@@ -46,7 +46,7 @@ describe.each(ENGINES)('observers on $name', (engine) => {
     expect(notifications).toHaveLength(4);
   });
 
-  it('are not notified of changes that cancel each other out, nor after they unsubscribe (O1)', async () => {
+  it('are not notified of changes that cancel each other out, nor after they unsubscribe (O6)', async () => {
     const { store, frame } = await setUp();
     const notifications: unknown[] = [];
     const unsubscribe = ['annotation/a1', X, 'annotation', 'annotation/a2'].map((path) =>
@@ -68,7 +68,7 @@ describe.each(ENGINES)('observers on $name', (engine) => {
     expect(notifications).toEqual([]);
   });
 
-  it('can throw, unsubscribe and write in a frame without affecting others (O1)', async () => {
+  it('can throw, unsubscribe and write in a frame without affecting others (O6)', async () => {
     const { store, frame } = await setUp();
     const reported = vi.spyOn(console, 'error').mockImplementation(() => undefined);
     const notifications: unknown[] = [];
@@ -96,7 +96,7 @@ describe.each(ENGINES)('observers on $name', (engine) => {
     expect(notifications).toContain(2);
   });
 
-  it('are notified only of real differences after a rebase, with their origins (O3)', async () => {
+  it('are notified only of real differences after a rebase, with their origins (O1)', async () => {
     const { server, store } = await setUp();
     const notifications: unknown[] = [];
     for (const path of [X, 'annotation/a2/x', 'annotation/a3/x'])
@@ -117,7 +117,7 @@ describe.each(ENGINES)('observers on $name', (engine) => {
     ]);
   });
 
-  it('scale to ten thousand, and a change notifies only those that it affects (O4)', async () => {
+  it('scale to ten thousand, and a change notifies only those that it affects (O1)', async () => {
     const { store, frame } = await setUp();
     let count = 0;
     const unsubscribe: (() => void)[] = [];

@@ -27,20 +27,20 @@ async function open(): Promise<Store> {
   return store;
 }
 
-it('checks patterns from the first edit on (C690)', async () => {
+it('checks patterns from the first edit on (S4)', async () => {
   const store = await open();
   expect(() => store.set('item/a', { wait: 'P' })).toThrow(/does not have the format duration$/);
   store.set('item/a', { wait: 'PT1H' });
 });
 
-it('tells null from the default of a nullable property (C684)', async () => {
+it('tells null from the default of a nullable property', async () => {
   const store = await open();
   store.set('item/a', {});
   store.set('item/b', { size: null });
   expect([store.get('item/a/size'), store.get('item/b/size')]).toEqual([5, null]);
 });
 
-it('reads a nullable object as null until it has a value (C685)', async () => {
+it('reads a nullable object as null until it has a value (C3)', async () => {
   const store = await open();
   store.set('item/a', {});
   expect([store.get('item/a/place'), store.get('item/a/place/lat')]).toEqual([null, undefined]);
@@ -50,7 +50,7 @@ it('reads a nullable object as null until it has a value (C685)', async () => {
   expect(store.get('item/a')).toEqual({ id: 'a', size: 5, place: null });
 });
 
-it('tells subscribers when an object becomes null (C685)', async () => {
+it('tells subscribers when an object becomes null (C3)', async () => {
   const store = await open();
   store.set('item/a', { place: { lon: 1 } });
   const seen: unknown[] = [];
@@ -67,12 +67,12 @@ it.each<[Tree, string]>([
   [{ type: 'marker', shape: { kind: 'cone' } }, '/shape: it fits'],
   [{ type: 'camera' }, '/zoom: zoom is required'],
   [{ type: 'marker', zoom: 2 }, '/zoom: nothing is allowed here'],
-])('reports the errors of the alternative that %j names (C800)', async (row, message) => {
+])('reports the errors of the alternative that %j names (M14)', async (row, message) => {
   const store = await open();
   expect(() => store.set('part/a', row)).toThrow(`part ["a"]: ${message}`);
 });
 
-it('leaves patterns to the server while their engine is missing (C690)', async () => {
+it('leaves patterns to the server while their engine is missing (S4)', async () => {
   vi.resetModules();
   const { SchemaValidator } = await import('../../src/validate/validator.js');
   const { Document } = await import('../../src/contract/contract-schema.js');

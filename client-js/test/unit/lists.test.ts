@@ -62,7 +62,7 @@ describe.each(ENGINES)('lists and conditions on $name', (engine) => {
     return { server, store, lite: storeLite(store), ids };
   }
 
-  it('finds rows by their values, including defaults (O5)', async () => {
+  it('finds rows by their values, including defaults (O3)', async () => {
     const { ids } = await setUp();
     expect([
       ids((w) => w.eq('locked', true)),
@@ -100,7 +100,7 @@ describe.each(ENGINES)('lists and conditions on $name', (engine) => {
     expect([ids(() => undefined), ids((w) => w.orX(() => undefined))]).toEqual(['abcd', '']);
   });
 
-  it('binds all values as parameters and accepts only names of the contract (O5)', async () => {
+  it('binds all values as parameters and accepts only names of the contract (O3)', async () => {
     const { store, ids } = await setUp();
     expect(ids((w) => w.eq('name', QUOTED))).toBe('c');
     const built = from<Annotation>(store, 'annotation')
@@ -120,7 +120,7 @@ describe.each(ENGINES)('lists and conditions on $name', (engine) => {
     expect(() => from(store, 'annotation; DROP TABLE annotation')).toThrow('no table');
   });
 
-  it('orders, groups, selects properties and returns trees (O5)', async () => {
+  it('orders, groups, selects properties and returns trees (O3)', async () => {
     const { store } = await setUp();
     const annotations = (): ReturnType<typeof from<Annotation>> => from<Annotation>(store, 'annotation');
     expect(
@@ -153,7 +153,7 @@ describe.each(ENGINES)('lists and conditions on $name', (engine) => {
     ]);
   });
 
-  it('notifies subscribers of a condition only of matching rows, with the origin (O2)', async () => {
+  it('notifies subscribers of a condition only of matching rows, with the origin (O3, O4)', async () => {
     const { server, store } = await setUp();
     const notifications: unknown[] = [];
     const unsubscribe = from<Annotation>(store, 'annotation')
@@ -174,7 +174,7 @@ describe.each(ENGINES)('lists and conditions on $name', (engine) => {
     ]);
   });
 
-  it('supports the StoreLite functions: dictionaries, lists, ids, tags (O6)', async () => {
+  it('supports the StoreLite functions: dictionaries, lists, ids, tags', async () => {
     const { server, store, lite } = await setUp();
     const notifications: [what: string, value: unknown, source: string][] = [];
     const record =

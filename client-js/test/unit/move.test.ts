@@ -48,7 +48,7 @@ const CONTRACT = {
 };
 
 it.each(['a0', 'az', 'Z0', 'bzz', 'b00', 'Y00', 'Yzz', 'c000', `z${'0'.repeat(26)}`, `A${'0'.repeat(25)}1`])(
-  'generates the neighbours of %s like `fractional-indexing` (S100)',
+  'generates the neighbours of %s like `fractional-indexing` (S9)',
   (text) => {
     expect(arrange([null, text, null])).toEqual([generateKeyBetween(null, text), text, generateKeyBetween(text, null)]);
   },
@@ -83,7 +83,7 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
     return { server, store, order };
   }
 
-  it('writes only the moved rows (S100)', async () => {
+  it('writes only the moved rows (S9)', async () => {
     const { server, store, order } = await setUp();
     const moveTo = (path: string | string[], position: Parameters<typeof move>[3]): unknown =>
       store.transact((t) => void move(store, t, path, position));
@@ -102,7 +102,7 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
     expect(() => moveTo(['shape/a', 'group/r'], {})).toThrow('different lists');
   });
 
-  it('makes room with few writes if two users insert rows at the same position (S100)', async () => {
+  it('makes room with few writes if two users insert rows at the same position (S9)', async () => {
     const { server, store, order } = await setUp();
     server.sql("UPDATE shape SET rank = (SELECT rank FROM shape WHERE id = 'b') WHERE id IN ('c', 'd')");
     await waitForIdle();
@@ -113,7 +113,7 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
     expect(server.pushes.at(-1)!.changes).toHaveLength(3);
   });
 
-  it('order values stay short after repeated inserts into one gap (S250)', async () => {
+  it('order values stay short after repeated inserts into one gap (S9)', async () => {
     const { store, order } = await setUp();
     const add = (id: string, position: Parameters<typeof move>[3]): unknown =>
       store.transact((t) => void move(store, t, t.insert('shape', { id }), position));
@@ -130,7 +130,7 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
     expect(order('shape')).toBe('abcdef');
   });
 
-  it('neighbours get new order values after repeated inserts between the newest two, also in nested lists (S250)', async () => {
+  it('neighbours get new order values after repeated inserts between the newest two, also in nested lists (S9)', async () => {
     const { store } = await setUp();
     const points = (): { _id: string }[] => store.get('shape/a/points') as { _id: string }[];
     const expected = points().map(({ _id }) => _id);
@@ -150,7 +150,7 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
     expect(points().map(({ _id }) => _id)).toEqual(expected);
   });
 
-  it('rows of two users keep their order if both fill one gap at the same time (S250)', async () => {
+  it('rows of two users keep their order if both fill one gap at the same time (S9)', async () => {
     const { server, store } = await setUp();
     const stores = [store, await connectStore(server)];
     server.paused = true;
@@ -169,7 +169,7 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
       );
   });
 
-  it('a row can be moved among rows without order values (S250)', async () => {
+  it('a row can be moved among rows without order values (S9)', async () => {
     const { server, store, order } = await setUp();
     server.sql('UPDATE shape SET rank = NULL');
     await waitForIdle();
@@ -179,7 +179,7 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
     expect((server.pushes.at(-1)!.changes as unknown[]).length).toBe(4);
   });
 
-  it('a row can be moved to another list with its nested rows (S101)', async () => {
+  it('a row can be moved to another list with its nested rows (S9)', async () => {
     const { store, order } = await setUp();
     store.transact((t) => void move(store, t, 'shape/a', { among: 'layer', value: 'l2', after: 'shape/d' }));
     expect([order('shape', { layer: 'l1' }), order('shape', { layer: 'l2' })]).toEqual(['bc', 'daef']);
@@ -197,7 +197,7 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
     expect(store.get('shape/b/points')).toMatchObject([{ x: 2 }]);
   });
 
-  it('a row can be moved among rows with the default value (S101)', async () => {
+  it('a row can be moved among rows with the default value (S9)', async () => {
     const { store, order } = await setUp();
     const moveTo = (position: Parameters<typeof move>[3]): unknown =>
       store.transact((t) => void move(store, t, 'shape/d', position));
@@ -216,7 +216,7 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
     expect(() => moveTo({ among: 'done', value: 'yes' })).toThrow('done must be true or false');
   });
 
-  it('rejects a cycle in a tree, at the client or later at the server (S102)', async () => {
+  it('rejects a cycle in a tree, at the client or later at the server (S4)', async () => {
     const { server, store, order } = await setUp();
     const moveTo = (path: string, position: Parameters<typeof move>[3]): unknown =>
       store.transact((t) => void move(store, t, path, position));
@@ -235,7 +235,7 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
     expect(order('group', { parent: 'r' })).toBe('st');
   });
 
-  it('moves hundreds of rows in a draft as one mutation, without deleted ones (S103)', async () => {
+  it('moves hundreds of rows in a draft as one mutation, without deleted ones (S9)', async () => {
     const { server, store } = await setUp();
     const ids = Array.from({ length: 300 }, () => newId());
     expect([new Set(ids).size, ids.every((one) => /^[\w-]{22}$/.test(one))]).toEqual([300, true]);
@@ -253,7 +253,7 @@ describe.each(ENGINES)('moving rows on $name', (engine) => {
     expect(server.read('SELECT count(*) FROM shape WHERE x = 5')).toEqual([[299]]);
   });
 
-  it('can be undone (S100)', async () => {
+  it('can be undone (S9)', async () => {
     const { store, order } = await setUp();
     const undo = createUndoManager(store);
     store.transact((t) => void move(store, t, ['shape/e', 'shape/f'], { at: 0 }));

@@ -15,7 +15,7 @@ async function open(): Promise<{ env: DeviceScenario; store: Store }> {
   return { env, store: (await env.open({ device: false })).store };
 }
 
-it('the plugin of CONTRIBUTING.md follows the commits of other users (S930)', async () => {
+it('the plugin of CONTRIBUTING.md follows the commits of other users (G7)', async () => {
   const { env, store } = await open();
   const editors = lastEditors(store);
   env.server.commit([setX(2)]);
@@ -25,7 +25,7 @@ it('the plugin of CONTRIBUTING.md follows the commits of other users (S930)', as
   expect(read('../../../CONTRIBUTING.md')).toContain(source.replace('../src/plugin.js', 'sharelite/plugin'));
 });
 
-it('a plugin sees a mutation and each commit before subscribers do (S930)', async () => {
+it('a plugin sees a mutation and each commit before subscribers do (G7)', async () => {
   const { env, store } = await open();
   const host = pluginHost(store);
   const events: string[] = [];
@@ -39,7 +39,7 @@ it('a plugin sees a mutation and each commit before subscribers do (S930)', asyn
   expect(events).toEqual(['written drag', 'x is 1', 'own', 'foreign', 'x is 2', 'reached']);
 });
 
-it('the writes of a plugin are validated and sent like any other (S931)', async () => {
+it('the writes of a plugin are validated and sent like any other (G8)', async () => {
   const { env, store } = await open();
   const write = (x: number) =>
     pluginHost(store).write({ origin: 'local', options: {}, edit: (writer) => writer.apply(setX(x)) });
@@ -49,7 +49,7 @@ it('the writes of a plugin are validated and sent like any other (S931)', async 
   expect([store.get(X), env.server.pushes.length]).toEqual([3, 1]);
 });
 
-it('a plugin reaches itself in the other windows of the user (S932)', async () => {
+it('a plugin reaches itself in the other windows of the user (B16)', async () => {
   const env = new DeviceScenario();
   const channels = [await env.open(), await env.open()].map(({ store }) => pluginHost(store).channel!);
   const received = channels.map((): unknown[] => []);

@@ -55,7 +55,7 @@ async function press(name: string): Promise<void> {
 }
 
 describe('SyncStatus', () => {
-  it('shows the connection, waiting edits and rejected ones (S392)', async () => {
+  it('shows the connection, waiting edits and rejected ones', async () => {
     await render(h(SyncStatus, { className: 'mine' }));
     expect([page.textContent, page.querySelector('.mine') !== null]).toEqual(['Online', true]);
     await reject(4);
@@ -67,7 +67,7 @@ describe('SyncStatus', () => {
     expect(page.textContent).toBe('离线2 项修改尚未发送 · 关闭此页面后将丢失1 项修改未被接受');
   });
 
-  it('does not flicker: it shows that edits are being saved only after a second (S392)', async () => {
+  it('does not flicker: it shows that edits are being saved only after a second', async () => {
     await render(h(SyncStatus, { language: 'en' }));
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     server.paused = true;
@@ -80,7 +80,7 @@ describe('SyncStatus', () => {
 });
 
 describe('RejectedEditList', () => {
-  it('is empty without rejected edits, and otherwise shows their content and the reason (S393)', async () => {
+  it('is empty without rejected edits, and otherwise shows their content and the reason', async () => {
     await render(h(RejectedEditList));
     expect(page.innerHTML).toBe('');
     await reject(4);
@@ -91,7 +91,7 @@ describe('RejectedEditList', () => {
     expect(two).toContain(store.rejected.list[1]!.reason.message);
   });
 
-  it('sends edits again, discards them and opens them as a draft (S393)', async () => {
+  it('sends edits again, discards them and opens them as a draft', async () => {
     const onEdit = vi.fn(({ id }: { id: string }) => void store.rejected.edit(id));
     await render(h(RejectedEditList, { onEdit }));
     for (const x of [4, 5, 6]) await reject(x);
@@ -103,7 +103,7 @@ describe('RejectedEditList', () => {
     expect([store.get(X), store.drafts.length, onEdit.mock.calls.length, page.innerHTML]).toEqual([6, 1, 1, '']);
   });
 
-  it('shows the keystrokes of one text as one edit (S393)', async () => {
+  it('shows the keystrokes of one text as one edit', async () => {
     await render(h(RejectedEditList));
     for (const name of ['A', 'Ad', 'Ada', 'Bob']) await reject(name);
     expect([...page.querySelectorAll('pre')].map(({ textContent }) => textContent)).toEqual([
@@ -114,13 +114,13 @@ describe('RejectedEditList', () => {
     expect([store.get('annotation/a1/name'), store.rejected.list.length]).toEqual(['Ada', 1]);
   });
 
-  it('gives the reason in Chinese (S470)', async () => {
+  it('gives the reason in Chinese', async () => {
     await render(h(RejectedEditList, { language: 'zh' }));
     await reject(4, 'unique');
     expect(page.textContent).toContain('该值已被使用');
   });
 
-  it('copies an edit, and reports failed actions (S393)', async () => {
+  it('copies an edit, and reports failed actions', async () => {
     await render(
       h(RejectedEditList, {
         language: 'zh',

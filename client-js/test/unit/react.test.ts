@@ -69,7 +69,7 @@ async function remote(...changes: Parameters<FakeServer['commit']>[0]): Promise<
 }
 
 describe('React', () => {
-  it('renders again only when the value changed (S71)', async () => {
+  it('renders again only when the value changed (G3)', async () => {
     const { values, element } = probe(() => useValue<number>('annotation/a1/x')[0]);
     await render(element);
     const before = values.length;
@@ -84,7 +84,7 @@ describe('React', () => {
     expect([values[0], values.at(-1), values.length - before]).toEqual([1, 3, 4]);
   });
 
-  it('sets a value in the store or in the surrounding draft (S71)', async () => {
+  it('sets a value in the store or in the surrounding draft (G3)', async () => {
     const set: SetValue[] = [];
     const Part = ({ at }: { at: number }): null => {
       set[at] = useValue('annotation/a1/x')[1];
@@ -98,7 +98,7 @@ describe('React', () => {
     await act(async () => expect(await set[0]!(8, { tag: 'panel' })!.confirmed).toMatchObject({ kind: 'committed' }));
   });
 
-  it('keeps unchanged rows and lists identical (S71)', async () => {
+  it('keeps unchanged rows and lists identical (G3)', async () => {
     const { values, element } = probe(() => [useList('annotation'), useRow('annotation/none')] as const);
     await render(element);
     await act(async () => void store.set('annotation/a1/points/p1/x', 5));
@@ -111,7 +111,7 @@ describe('React', () => {
     ]).toMatchObject([true, false, [{ x: 5 }], undefined]);
   });
 
-  it('runs a query again only if its tables or parameters change (S71)', async () => {
+  it('runs a query again only if its tables or parameters change (G3)', async () => {
     const rows: unknown[] = [];
     const Part = ({ min }: { min: number }): null => {
       rows.push(
@@ -129,7 +129,7 @@ describe('React', () => {
     expect([rows[0], rows[before - 1], rows[before], rows.at(-1)]).toEqual(['a1', 'a1', 'a1,a2', 'a2']);
   });
 
-  it('shows status, contract and presence (S71)', async () => {
+  it('shows status, contract and presence (G3)', async () => {
     const { values, element } = probe(() => [useStatus().connection, useContract().hash, usePresence()] as const);
     await render(element);
     await act(async () => {
@@ -146,7 +146,7 @@ describe('React', () => {
     expect(values.at(-1)![0]).toBe('closed');
   });
 
-  it('a draft ends with its component, and a named one stays (S71)', async () => {
+  it('a draft ends with its component, and a named one stays (G3)', async () => {
     const { values, element } = probe(() => useDraft('annotation/a1'));
     const named = probe(() => useDraft('annotation/a2', { name: 'dialog' }));
     await render(h('i', null, element, named.element));
@@ -170,7 +170,7 @@ describe('React', () => {
     ]);
   });
 
-  it('uses a draft of the same name that another window opened (S400)', async () => {
+  it('uses a draft of the same name that another window opened (B11)', async () => {
     const { values, element } = probe(() => useDraft('annotation/a1', { name: 'dialog' }));
     await render(element);
     await act(async () => store.draft('annotation/a1', { name: 'dialog' }).set('annotation/a1/x', 5));
@@ -180,14 +180,14 @@ describe('React', () => {
     expect([store.drafts, store.get('annotation/a1/x'), values.at(-1)!.draft]).toEqual([[], 1, undefined]);
   });
 
-  it('a draft without a scope covers the whole project (S71)', async () => {
+  it('a draft without a scope covers the whole project (G3)', async () => {
     const { values, element } = probe(() => useDraft([]));
     await render(element);
     await act(async () => values.at(-1)!.begin().set('annotation/a1/x', 5));
     expect(values.at(-1)!.changes).toEqual(['annotation/a1/x']);
   });
 
-  it('shows and runs undo (S71)', async () => {
+  it('shows and runs undo (G3)', async () => {
     const { values, element } = probe(() => useUndo());
     await render(element);
     await act(async () => void store.set('annotation/a1/x', 9, { tag: 'move' }));
@@ -196,7 +196,7 @@ describe('React', () => {
     expect([values.at(-1)!.canUndo, values.at(-1)!.redoTag, store.get('annotation/a1/x')]).toEqual([false, 'move', 1]);
   });
 
-  it('subscriptions end with their components (S71)', async () => {
+  it('subscriptions end with their components (G3)', async () => {
     const { values, element } = probe(() => useValue('annotation/a1/x')[0]);
     await render(element);
     await render(h('b'));
@@ -206,12 +206,12 @@ describe('React', () => {
     await render(probe(() => useValue('annotation/a1/x')[0]).element);
   });
 
-  it('explains a missing store (S71)', () => {
+  it('explains a missing store (G3)', () => {
     const Lost = (): null => void useStore() as unknown as null;
     expect(() => act(() => root.render(h(Lost)))).toThrow('StoreProvider');
   });
 
-  it('binds a field to the surrounding draft, and renders it only for its own property (S76)', async () => {
+  it('binds a field to the surrounding draft, and renders it only for its own property (G3)', async () => {
     const draft = store.draft('annotation/a1');
     const { values, element } = probe(() => useField('annotation/a1/x'));
     await render(h(DraftProvider, { draft }, element));
@@ -224,7 +224,7 @@ describe('React', () => {
     expect(values.length - before).toBe(4);
   });
 
-  it('applies a contract change, also if a property was dropped (S76)', async () => {
+  it('applies a contract change, also if a property was dropped (G3)', async () => {
     const { values, element } = probe(() => useFieldsAt('annotation/a1/text/font')?.fields.map(({ name }) => name));
     const none = probe(() => useFieldsAt('annotation/a1/nowhere'));
     await render(h('div', null, element, none.element));

@@ -24,7 +24,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     return { server, store, watch };
   }
 
-  it('notify those at or above a property, and no others (S26)', async () => {
+  it('notify those at or above a property, and no others (O1)', async () => {
     const { store, watch } = await setUp();
     const [leaf, font, row, list, other, beside] = [
       'annotation/a1/text/font/size',
@@ -43,7 +43,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     expect([other, beside]).toEqual([[], []]);
   });
 
-  it('notify of changes in nested lists at every level (S26)', async () => {
+  it('notify of changes in nested lists at every level (O1)', async () => {
     const { store, watch } = await setUp();
     const [point, points, row, list] = [
       'annotation/a1/points/p2/x',
@@ -70,7 +70,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     expect(list!.at(-1)).toMatchObject([[{ id: 'a2' }, { id: 'a3' }], ['annotation/a1']]);
   });
 
-  it('wait for paths that the contract does not have yet (S252)', async () => {
+  it('wait for paths that the contract does not have yet (S16)', async () => {
     vi.spyOn(console, 'warn').mockReturnValue();
     const { server, store, watch } = await setUp();
     const [colour, boards] = [watch('annotation/a1/colour'), watch('board')];
@@ -92,7 +92,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     expect([colour.at(-1)![0], boards.at(-1)![0], rows.at(-1)]).toEqual(['red', [{ id: 'b1' }], ['board/b1']]);
   });
 
-  it('keep lists in order and share unchanged items (S26)', async () => {
+  it('keep lists in order and share unchanged items (O2)', async () => {
     const { server, store, watch } = await setUp();
     const list = watch('annotation');
     const before = store.get('annotation') as Tree[];
@@ -111,7 +111,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     expect(Object.isFrozen(now) && Object.isFrozen((now as Tree[])[0])).toBe(true);
   });
 
-  it('apply the defaults of an object only if it exists (S26)', async () => {
+  it('apply the defaults of an object only if it exists (O1)', async () => {
     const { store, watch } = await setUp();
     const offset = watch('annotation/a1/anchor/offset');
     const anchor = watch('annotation/a1/anchor');
@@ -121,7 +121,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     expect(anchor.map(([value]) => value)).toEqual([{ target: 'a2', offset: 5 }, undefined]);
   });
 
-  it('are not notified if nothing differs (S27)', async () => {
+  it('are not notified if nothing differs (O1)', async () => {
     const { server, store, watch } = await setUp();
     const calls = watch('annotation');
     store.set('annotation/a1/x', 0);
@@ -138,7 +138,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     expect(calls).toHaveLength(1);
   });
 
-  it('show the pending edit on top of commits, and the commit when it is rejected (S27)', async () => {
+  it('show the pending edit on top of commits, and the commit when it is rejected (O1)', async () => {
     const { server, store } = await setUp();
     const calls: [Tree | undefined, ChangeInfo][] = [];
     store.subscribe('annotation/a1/x', (value, info) => calls.push([value, info]));
@@ -157,7 +157,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     expect(rejected).toHaveBeenCalledOnce();
   });
 
-  it('run a query again only for columns that it reads, and notify only of different rows (S28)', async () => {
+  it('run a query again only for columns that it reads, and notify only of different rows (O3)', async () => {
     const { server, store } = await setUp();
     const rows: unknown[] = [];
     const counts: unknown[] = [];
@@ -195,7 +195,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     expect(rows).toHaveLength(3);
   });
 
-  it('find the tables that a query reads through joins, views and indexes (S28)', async () => {
+  it('find the tables that a query reads through joins, views and indexes (O3)', async () => {
     const { store } = await setUp();
     const sums: unknown[] = [];
     store.subscribe(
@@ -214,7 +214,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
   describe('callbacks', () => {
     afterEach(() => vi.restoreAllMocks());
 
-    it('that throw are reported and do not affect others (S29)', async () => {
+    it('that throw are reported and do not affect others (O5)', async () => {
       const { store, watch } = await setUp();
       const reported = vi.spyOn(console, 'error').mockImplementation(() => undefined);
       const problem = new Error('a panel crashed');
@@ -227,7 +227,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
       expect(reported.mock.calls).toEqual([[problem]]);
     });
 
-    it('can subscribe, unsubscribe and write; all see the states in order (S29)', async () => {
+    it('can subscribe, unsubscribe and write; all see the states in order (O5)', async () => {
       const { store } = await setUp();
       const seen: string[] = [];
       const unsubscribe = store.subscribe('annotation/a1/x', (value) => {

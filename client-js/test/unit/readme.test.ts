@@ -14,7 +14,7 @@ const AsyncFunction = Object.getPrototypeOf(async () => undefined).constructor a
   ...args: string[]
 ) => (...values: unknown[]) => Promise<void>;
 
-it('the examples of the README work (S38)', async () => {
+it('the examples of the README work', async () => {
   const readme = readFileSync(new URL('../../README.md', import.meta.url), 'utf8');
   const samples = [...readme.matchAll(/```js\n([\s\S]*?)```/g)].map(([, text]) => text!.replace(/^import .*$/m, ''));
   const logged: unknown[][] = [];

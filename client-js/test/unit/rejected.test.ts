@@ -25,7 +25,7 @@ const reject = (server: FakeServer, code = 'contract_changed'): void => {
 };
 
 describe('an edit that the server rejects', () => {
-  it('is returned with its content and the reason, as plain JSON (S243)', async () => {
+  it('is returned with its content and the reason, as plain JSON (E10)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     reject(server);
@@ -51,7 +51,7 @@ describe('an edit that the server rejects', () => {
     expect([counts, store.get(NOTE)]).toEqual([[1], undefined]);
   });
 
-  it('can be retried, edited as a draft, or dropped (S243)', async () => {
+  it('can be retried, edited as a draft, or dropped (E10)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     const rejected = async (text: string): Promise<string> => {
@@ -68,7 +68,7 @@ describe('an edit that the server rejects', () => {
     expect([store.get(NOTE), store.rejected.list]).toEqual(['one', []]);
   });
 
-  it('keeps the properties of a new row that still fit when it is edited (S243)', async () => {
+  it('keeps the properties of a new row that still fit when it is edited (E10)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     const changes = [['i', 'annotation', ['b1'], { name: 'New', removed: 'typed', x: 'far' }]] as WireChange[];
@@ -80,7 +80,7 @@ describe('an edit that the server rejects', () => {
     expect(store.rejected.list[0]!.changes.map(({ values }) => values)).toEqual([{ removed: 'typed' }, { x: 'far' }]);
   });
 
-  it('stays in the list if it cannot be retried (S243)', async () => {
+  it('stays in the list if it cannot be retried (E10)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     reject(server);
@@ -93,7 +93,7 @@ describe('an edit that the server rejects', () => {
     expect(store.rejected.edit(id).lost).toMatchObject([{ path: NOTE, value: 'typed', code: 'not_found' }]);
   });
 
-  it('is removed from the list while its draft is open again (S243)', async () => {
+  it('is removed from the list while its draft is open again (E10)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     const draft = store.draft();
@@ -108,7 +108,7 @@ describe('an edit that the server rejects', () => {
 });
 
 describe('text for a deleted row', () => {
-  it('is kept if the server skipped it, also if nothing else was sent (S243)', async () => {
+  it('is kept if the server skipped it, also if nothing else was sent (E10)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     server.commit([['i', 'annotation', ['a2'], { name: 'Two', order: 'a1' }]]);
@@ -138,7 +138,7 @@ describe('text for a deleted row', () => {
     expect(store.get('annotation/a2/note')).toBe('fine');
   });
 
-  it('is kept when its draft is saved, or keeps the draft open (S244)', async () => {
+  it('is kept when its draft is saved, or keeps the draft open (E10)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     const draft = store.draft();
@@ -166,7 +166,7 @@ describe('text for a deleted row', () => {
 describe('a browser that blocks storage', () => {
   const NAMES = ['localStorage', 'sessionStorage', 'indexedDB', 'caches', 'BroadcastChannel', 'Worker', 'SharedWorker'];
 
-  it('opens a store, which reports that edits are kept in memory (S246)', async () => {
+  it('opens a store, which reports that edits are kept in memory (B8)', async () => {
     const before = new Map(NAMES.map((name) => [name, Object.getOwnPropertyDescriptor(globalThis, name)]));
     const rejected = {
       configurable: true,

@@ -67,7 +67,7 @@ function rename(server: FakeServer): void {
   });
 }
 
-it('keeps drafts and undo steps of the page before a reload (S98, U7, C302)', async () => {
+it('keeps drafts and undo steps of the page before a reload (B3, C13)', async () => {
   const env = new DeviceScenario();
   const before = await env.open();
   createUndoManager(before.store);
@@ -82,7 +82,7 @@ it('keeps drafts and undo steps of the page before a reload (S98, U7, C302)', as
   expect([createUndoManager(store).undo().paths, store.get('marker/a1/left')]).toEqual([['marker/a1/left'], 0]);
 });
 
-it('takes stored drafts and undo steps to the renamed property if its name was used again (C608)', async () => {
+it('takes stored drafts and undo steps to the renamed property if its name was used again (C14)', async () => {
   const env = new DeviceScenario();
   const before = await env.open();
   createUndoManager(before.store);
@@ -116,7 +116,7 @@ describe.each(ENGINES)('renamed tables and properties on $name', (engine) => {
     return { server, store: await connectStore(server) };
   }
 
-  it('keep unsent edits, drafts and undo steps (S92, C302)', async () => {
+  it('keep unsent edits, drafts and undo steps (E5, C13)', async () => {
     const { server, store } = await setUp();
     const undo = createUndoManager(store);
     store.set(X, 5);
@@ -151,7 +151,7 @@ describe.each(ENGINES)('renamed tables and properties on $name', (engine) => {
     });
   });
 
-  it('are found by both names after the contract has returned to the former ones (C303)', async () => {
+  it('are found by both names after the contract has returned to the former ones (S17)', async () => {
     const { server, store } = await setUp();
     rename(server);
     await waitForIdle();
@@ -181,7 +181,7 @@ describe.each(ENGINES)('renamed tables and properties on $name', (engine) => {
     expect(server.read('SELECT x, "text.content" FROM annotation')).toEqual([[3, 'typed']]);
   });
 
-  it('can still be read, observed and written by a page that has only the former names (C303)', async () => {
+  it('can still be read, observed and written by a page that has only the former names (S17)', async () => {
     const { server, store } = await setUp();
     const seen: (Tree | undefined)[] = [];
     store.subscribe(X, (value) => seen.push(value));

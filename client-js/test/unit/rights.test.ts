@@ -59,7 +59,7 @@ describe.each(ENGINES)('edit rights of a reader on $name', (engine) => {
   }
 
   it.each(VECTORS.cases.map((one) => ({ ...one, name: `${one.user} ${JSON.stringify(one.changes)}` })))(
-    '$name (P15 to P17)',
+    '$name (P6, P7)',
     async ({ user, changes, outside }) => {
       const { server, store } = await storeOf(user);
       const writeAll = (): unknown => store.transact((t) => changes.forEach((change) => write(t, change)));
@@ -70,7 +70,7 @@ describe.each(ENGINES)('edit rights of a reader on $name', (engine) => {
     },
   );
 
-  it('are reported for each path, and forms show them (P17, S74)', async () => {
+  it('are reported for each path, and forms show them (S4, G4)', async () => {
     const { store } = await storeOf('eva');
     const writable = [
       'wall/w/finish/color',
@@ -93,7 +93,7 @@ describe.each(ENGINES)('edit rights of a reader on $name', (engine) => {
     ]);
   });
 
-  it('cover nothing for a plain reader, and everything for an editor (P15)', async () => {
+  it('cover nothing for a plain reader, and everything for an editor (P6)', async () => {
     const { store: reader } = await storeOf('rita');
     expect([reader.canWrite(), reader.canWrite('comment')]).toEqual([false, false]);
     expect(() => reader.set('comment/e/text', 'x')).toThrow('this requires the role editor');
@@ -103,7 +103,7 @@ describe.each(ENGINES)('edit rights of a reader on $name', (engine) => {
     expect(editor.canWrite()).toBe(false);
   });
 
-  it('change with a new token (P17)', async () => {
+  it('change with a new token (S4)', async () => {
     const { server, store } = await storeOf('rita');
     const seen: unknown[] = [];
     store.on('status', ({ edits }) => seen.push(edits));
@@ -115,7 +115,7 @@ describe.each(ENGINES)('edit rights of a reader on $name', (engine) => {
     expect(store.canWrite('wall')).toBe(true);
   });
 
-  it('are known before `welcome`, and apply to drafts and their forms (P17, S75)', async () => {
+  it('are known before `welcome`, and apply to drafts and their forms (S4, G4)', async () => {
     const { server, store } = await storeOf('eva');
     const early = await openStoreOn(
       { url: 'http://fake', project: store.project, engine: engine.name },

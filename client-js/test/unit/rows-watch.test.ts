@@ -18,7 +18,7 @@ describe.each(ENGINES)('touched rows on $name', (engine) => {
     return { server, store, notifications };
   }
 
-  it('include rows that were changed, inserted and deleted here, also in a draft (S26)', async () => {
+  it('include rows that were changed, inserted and deleted here, also in a draft (O1)', async () => {
     const { store, notifications } = await setUp();
     store.set('annotation/a1/text/font/size', 20);
     store.transact((t) => {
@@ -36,7 +36,7 @@ describe.each(ENGINES)('touched rows on $name', (engine) => {
     expect(notifications.slice(3).flat()).toContain('annotation/a2');
   });
 
-  it('include rows that others changed, also in their nested lists (S26)', async () => {
+  it('include rows that others changed, also in their nested lists (O1)', async () => {
     const { server, notifications } = await setUp();
     server.commit([
       ['u', 'annotation', ['a2'], { name: 'Theirs' }],
@@ -46,7 +46,7 @@ describe.each(ENGINES)('touched rows on $name', (engine) => {
     expect(notifications.flat().sort()).toEqual(['annotation/a1', 'annotation/a2']);
   });
 
-  it('can be observed only for lists (S26)', async () => {
+  it('can be observed only for lists (O1)', async () => {
     const { store } = await setUp();
     expect(() => store.subscribe({ rows: 'annotation/a1' }, () => undefined)).toThrow(/not a list/);
   });

@@ -31,7 +31,7 @@ function cluster(server: FakeServer, dead: Set<string>, contacted: string[]): Pa
 }
 
 describe('the nodes of a cluster', () => {
-  it('are tried in order, and losing one loses no edits (K69)', async () => {
+  it('are tried in order, and losing one loses no edits (K8)', async () => {
     const server = new FakeServer(engine, SCENE);
     server.commit([['i', 'annotation', ['a1'], { name: 'One' }]]);
     const [dead, contacted] = [new Set(['a']), [] as string[]];
@@ -50,7 +50,7 @@ describe('the nodes of a cluster', () => {
     expect((await answer).kind).toBe('committed');
   });
 
-  it('are tried again if none knew the project (T7)', async () => {
+  it('are tried again if none knew the project', async () => {
     const dead = new Set(['a']);
     const fetch = async (url: string): Promise<Response> => {
       if (dead.has(new URL(url).host)) throw new TypeError('fetch failed');
@@ -66,7 +66,7 @@ describe('the nodes of a cluster', () => {
     expect(await search('oak')).toEqual({ version: 1, rows: [], more: false });
   });
 
-  it('are all listed in the error if none responds (K69)', async () => {
+  it('are all listed in the error if none responds (K8)', async () => {
     const server = new FakeServer(engine, SCENE);
     const contacted: string[] = [];
     const open = (url: string[]): Promise<unknown> =>

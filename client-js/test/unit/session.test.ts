@@ -26,7 +26,7 @@ async function setUp(): Promise<{ server: FakeServer; store: Store }> {
 }
 
 describe('presence', () => {
-  it('shows other users with their names, but not this client (S37)', async () => {
+  it('shows other users with their names, but not this client (W3)', async () => {
     const { server, store } = await setUp();
     const seen = vi.fn();
     store.presence.subscribe(seen);
@@ -45,7 +45,7 @@ describe('presence', () => {
     expect(seen).toHaveBeenCalledTimes(2);
   });
 
-  it('is sent at a limited rate, the newest state last, and again after a reconnect (S37)', async () => {
+  it('is sent at a limited rate, the newest state last, and again after a reconnect (W3)', async () => {
     const { server, store } = await setUp();
     const sent = (): unknown[] =>
       server.received.filter((message) => message.type === 'presence').map((message) => message.state);
@@ -63,7 +63,7 @@ describe('presence', () => {
     expect(() => store.presence.set('x'.repeat(5000))).toThrow(/at most 4096 bytes/);
   });
 
-  it('is sent, like shared drafts and pings, after the clock was set back (S37, S99, S241)', async () => {
+  it('is sent, like shared drafts and pings, after the clock was set back (W3, E9, S14)', async () => {
     const { server, store } = await setUp();
     const draft = store.draft();
     shareDraft(store, draft);
@@ -80,7 +80,7 @@ describe('presence', () => {
 });
 
 describe('signals', () => {
-  it('reach the subscribers of their topic (S37)', async () => {
+  it('reach the subscribers of their topic (W3)', async () => {
     const { server, store } = await setUp();
     const received = vi.fn();
     const unsubscribe = store.onSignal('ping', received);
@@ -104,7 +104,7 @@ describe('signals', () => {
 });
 
 describe('the store', () => {
-  it('rejects writes of a reader (S38)', async () => {
+  it('rejects writes of a reader (S4)', async () => {
     const server = new FakeServer(engine, SCENE);
     server.welcomeOverrides = { role: 'reader' };
     const store = await connectStore(server);
@@ -113,14 +113,14 @@ describe('the store', () => {
     expect(store.get('scene/title')).toBe('A scene');
   });
 
-  it('sends a function call and shows its effect when the commit arrives (S38)', async () => {
+  it('sends a function call and shows its effect when the commit arrives', async () => {
     const { server, store } = await setUp();
     const sent = store.call('tidy', { how: 'well' });
     expect(server.pushes).toEqual([{ type: 'push', id: sent.id, acked: 0, call: 'tidy', args: { how: 'well' } }]);
     expect(await sent.confirmed).toMatchObject({ kind: 'no_op' });
   });
 
-  it('sends expectations and the handling of missing rows (S38)', async () => {
+  it('sends expectations and the handling of missing rows', async () => {
     const { server, store } = await setUp();
     const key = ['a1'];
     store.transact((t) => t.insert('annotation', { id: 'a1', name: 'One' }), {
@@ -141,7 +141,7 @@ describe('the store', () => {
     });
   });
 
-  it('exports the confirmed rows as a file (S38)', async () => {
+  it('exports the confirmed rows as a file', async () => {
     const { server, store } = await setUp();
     server.paused = true;
     store.set('scene/title', 'Mine');
@@ -150,7 +150,7 @@ describe('the store', () => {
     expect(store.get('scene/title')).toBe('Mine');
   });
 
-  it('sends no notifications after it was closed (S38)', async () => {
+  it('sends no notifications after it was closed', async () => {
     const { server, store } = await setUp();
     const seen = vi.fn();
     store.subscribe('scene/title', seen);
@@ -165,7 +165,7 @@ describe('the store', () => {
     expect(() => store.get('scene')).toThrow(/closed/);
   });
 
-  it('applies a new contract while it is connected (S39)', async () => {
+  it('applies a new contract while it is connected (S16)', async () => {
     const { server, store } = await setUp();
     const titles: unknown[] = [];
     store.subscribe('scene', (value, info) => titles.push([value, info.paths]));
@@ -189,7 +189,7 @@ describe('the store', () => {
     expect(titles).toHaveLength(2);
   });
 
-  it('updates subscriptions to the new contract (S39)', async () => {
+  it('updates subscriptions to the new contract (S16)', async () => {
     const { server, store } = await setUp();
     server.commit([['u', 'scene', [1], { title: 'Mine' }]]);
     await waitForIdle();
@@ -215,7 +215,7 @@ describe('the store', () => {
     expect(store.get('scene/grid/step')).toBe(5);
   });
 
-  it('shows a list that replaced a single value (S39)', async () => {
+  it('shows a list that replaced a single value (S16)', async () => {
     const { server, store } = await setUp();
     store.subscribe('scene', () => undefined);
     const table =
@@ -226,7 +226,7 @@ describe('the store', () => {
     expect(store.get('scene')).toEqual({ title: [], grid: { step: 15 } });
   });
 
-  it('rejects writes if the new contract has no tables (S38, S39)', async () => {
+  it('rejects writes if the new contract has no tables (S4, S16)', async () => {
     const { server, store } = await setUp();
     expect(store.canWrite('todo/1/title')).toBe(true);
     await upgrade(server, ['DROP TABLE todo'], (properties) => delete properties.todo);
@@ -238,7 +238,7 @@ describe('the store', () => {
     ]);
   });
 
-  it('shows a field as read-only if its property was dropped (S39, S74)', async () => {
+  it('shows a field as read-only if its property was dropped (S16, G4)', async () => {
     const { server, store } = await setUp();
     const field = bindField(store, 'scene/title');
     const states: [boolean, boolean][] = [];

@@ -20,7 +20,7 @@ const presenceOf = ({ server }: DeviceScenario): unknown =>
   server.received.findLast(({ type }) => type === 'presence')?.['state'];
 
 describe('the windows of a user', () => {
-  it('send and receive through one connection (S410)', async () => {
+  it('send and receive through one connection (B14)', async () => {
     const [env, ...windows] = await threeWindows();
     for (const [x, { store }] of windows.entries())
       expect(await store.set(X, x + 1).confirmed).toMatchObject({ kind: 'committed' });
@@ -33,7 +33,7 @@ describe('the windows of a user', () => {
     ]);
   });
 
-  it('end up with one connection if they open at the same time (S410)', async () => {
+  it('end up with one connection if they open at the same time (B14)', async () => {
     const env = new DeviceScenario();
     await Promise.all([env.open(), env.open(), env.open()]);
     await advance(env, 2000);
@@ -44,7 +44,7 @@ describe('the windows of a user', () => {
     ['crash', 0],
     ['kill', 0],
     ['freeze', 2500],
-  ] as const)('continue under the same id after a %s of the leader (S411)', async (fault, ms) => {
+  ] as const)('continue under the same id after a %s of the leader (B13)', async (fault, ms) => {
     const [env, leader, two, three] = await threeWindows();
     const { connected } = env.server;
     void leader[fault]();
@@ -56,7 +56,7 @@ describe('the windows of a user', () => {
     expect(env.server.connected).toEqual(connected);
   });
 
-  it('reconnect a leader that was frozen (S411)', async () => {
+  it('reconnect a leader that was frozen (B13)', async () => {
     const [env, leader, two] = await threeWindows();
     leader.freeze();
     two.store.set(X, 5);
@@ -69,7 +69,7 @@ describe('the windows of a user', () => {
     ]);
   });
 
-  it('do not share their rights with a window with another token (S412)', async () => {
+  it('do not share their rights with a window with another token (B15)', async () => {
     const [env] = await threeWindows();
     env.server.welcomeOverrides = { role: 'reader' };
     const { store } = await env.open();
@@ -77,7 +77,7 @@ describe('the windows of a user', () => {
     expect([store.status.role, env.server.connected.length]).toEqual(['reader', 2]);
   });
 
-  it('all learn of changed rights (S412)', async () => {
+  it('all learn of changed rights (B15)', async () => {
     const [env, ...windows] = await threeWindows();
     env.server.welcomeOverrides = { role: 'reader' };
     env.server.broadcast({ type: 'rights', role: 'reader' });
@@ -88,7 +88,7 @@ describe('the windows of a user', () => {
     ]);
   });
 
-  it('continue if only the token of the leader has expired (S412)', async () => {
+  it('continue if only the token of the leader has expired (B15)', async () => {
     const env = new DeviceScenario();
     const device = { user: 'ben' };
     const [leader, two] = [await env.open({ device, token: 'old' }), await env.open({ device, token: 'new' })];
@@ -97,7 +97,7 @@ describe('the windows of a user', () => {
     expect([leader.store.status.error?.code, two.store.status.connection]).toEqual(['unauthenticated', 'online']);
   });
 
-  it('have one presence, to which each open window contributes (S413)', async () => {
+  it('have one presence, to which each open window contributes (B14)', async () => {
     const [env, leader, two, three] = await threeWindows();
     for (const [{ store }, state] of [
       [leader, { cursor: 1, tool: 'pen' }],
@@ -116,7 +116,7 @@ describe('the windows of a user', () => {
     expect(presenceOf(env)).toEqual({ name: 'Ben' });
   });
 
-  it('publish only the newest presence if all together are too large (S413)', async () => {
+  it('publish only the newest presence if all together are too large (B14)', async () => {
     const [env, leader, two] = await threeWindows();
     leader.store.presence.set({ a: 'a'.repeat(3000) });
     two.store.presence.set({ b: 'b'.repeat(3000) });
@@ -124,13 +124,13 @@ describe('the windows of a user', () => {
     expect(Object.keys(presenceOf(env) as object)).toEqual(['b']);
   });
 
-  it('see other users, but not each other (S413)', async () => {
+  it('see other users, but not each other (B14)', async () => {
     const [env, ...windows] = await threeWindows();
     env.server.broadcast({ type: 'presence', peers: { [ANNA]: 1, [env.server.connected[0]!]: 2 } });
     for (const { store } of [...windows, await env.open()]) expect([...store.presence.peers.keys()]).toEqual([ANNA]);
   });
 
-  it('exchange each signal once with each other and with other users (S414)', async () => {
+  it('exchange each signal once with each other and with other users', async () => {
     const [env, ...windows] = await threeWindows();
     const all = [...windows, await env.open({ device: false })];
     const received = all.map((): unknown[] => []);
@@ -145,7 +145,7 @@ describe('the windows of a user', () => {
     ]);
   });
 
-  it('share a value with later windows, but not with another user (S415)', async () => {
+  it('share a value with later windows, but not with another user (B11)', async () => {
     const { store } = await new DeviceScenario().open();
     const first = createSharedValue(store, 'selection', 'none');
     const ofEve = createSharedValue(

@@ -26,7 +26,7 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     return { server, anna: await connectStore(server), ben: await connectStore(server) };
   }
 
-  it('is shown live to other users, is never stored, and disappears when cancelled (S99)', async () => {
+  it('is shown live to other users, is never stored, and disappears when cancelled (E9)', async () => {
     const { server, anna, ben } = await openTwo();
     const shown = showDrafts(ben);
     const notifications: [Tree | undefined, ChangeInfo['origin']][] = [];
@@ -50,7 +50,7 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     expect([ben.get(X), shown.paths.size]).toEqual([0, 0]);
   });
 
-  it('stays below a local draft, and becomes the commit without flicker (S99)', async () => {
+  it('stays below a local draft, and becomes the commit without flicker (E9)', async () => {
     const { server, anna, ben } = await openTwo();
     showDrafts(ben);
     const mine = ben.draft();
@@ -71,7 +71,7 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     expect(mine.conflicts).toMatchObject([{ path: X, theirs: 7, mine: 3 }]);
   });
 
-  it('is removed after its user has disconnected, and invalid ones are ignored (S99)', async () => {
+  it('is removed after its user has disconnected, and invalid ones are ignored (E9)', async () => {
     const { server, anna, ben } = await openTwo();
     const shown = showDrafts(ben);
     const draft = anna.draft();
@@ -96,7 +96,7 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     shown.stop();
   });
 
-  it('is not shown if its user may not write there (S230)', async () => {
+  it('is not shown if its user may not write there (E9)', async () => {
     const { server, ben } = await openTwo();
     const shown = showDrafts(ben);
     const receiveDraft = async (by: object | undefined, ...changes: unknown[]): Promise<unknown[]> => {
@@ -122,7 +122,7 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     shown.stop();
   });
 
-  it('is removed as soon as presence reports that its user has left (S99)', async () => {
+  it('is removed as soon as presence reports that its user has left (E9)', async () => {
     const { server, anna, ben } = await openTwo();
     const shown = showDrafts(ben);
     const draft = anna.draft();
@@ -137,7 +137,7 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     expect([ben.get(X), shown.paths.size]).toEqual([0, 0]);
   });
 
-  it('does not flicker if the end of sharing arrives before the commit (S99)', async () => {
+  it('does not flicker if the end of sharing arrives before the commit (E9)', async () => {
     const { server, anna, ben } = await openTwo();
     showDrafts(ben);
     const seen: unknown[] = [];

@@ -30,7 +30,7 @@ async function core(): Promise<string> {
   return chunks.find(({ name }) => name === 'open')!.code;
 }
 
-it(`a page downloads at most ${LIMIT_KIB} KiB, including SQLite and \`device\` (S15)`, async () => {
+it(`a page downloads at most ${LIMIT_KIB} KiB, including SQLite and \`device\` (S20)`, async () => {
   const files = ['sharelite.js', 'sqlite3.wasm', 'device-worker.js'];
   const total = files.reduce((sum, file) => sum + gzippedKib(readFileSync(here(`../../dist/browser/${file}`))), 0);
   console.info(

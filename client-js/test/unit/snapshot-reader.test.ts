@@ -173,7 +173,7 @@ describe('a snapshot that is read in parts', () => {
     },
   );
 
-  it('fetches 32 KiB first, one page for random access, 16 KiB for sequential reads, then doubles up to 256 KiB (V2)', () => {
+  it('fetches 32 KiB first, one page for random access, 16 KiB for sequential reads, then doubles up to 256 KiB (V3)', () => {
     const host = new FileHost(bytes(2 * KIB * KIB));
     const snapshot = reader(host, { cacheBytes: 1 << 24 });
     read(snapshot, 0, 100);
@@ -186,7 +186,7 @@ describe('a snapshot that is read in parts', () => {
     });
   });
 
-  it('reads ahead also backwards and across interior pages (V2)', () => {
+  it('reads ahead also backwards and across interior pages (V3)', () => {
     const host = new FileHost(bytes(2 * KIB * KIB));
     const snapshot = reader(host);
     for (let page = 400; page > 340; page--) read(snapshot, page * 4 * KIB, 4 * KIB);
@@ -197,7 +197,7 @@ describe('a snapshot that is read in parts', () => {
     expect(requestedKib(host)).toEqual([4, 16, 32, 64, 128]);
   });
 
-  it('never fetches cached blocks again or reads beyond the end (V2)', () => {
+  it('never fetches cached blocks again or reads beyond the end (V3)', () => {
     fc.assert(
       fc.property(snapshots, reads, ({ pageSize, pages, seed }, ranges) => {
         const host = new FileHost(bytes(pageSize * pages, seed), pageSize);
@@ -212,7 +212,7 @@ describe('a snapshot that is read in parts', () => {
     );
   });
 
-  it('limits its cache and evicts the least recently used blocks (V3)', () => {
+  it('limits its cache and evicts the least recently used blocks', () => {
     const blocks = new BlockCache(3 * 4096);
     for (const number of [1, 2, 3]) blocks.put(number, new Uint8Array(4096));
     blocks.get(1);
@@ -245,7 +245,7 @@ describe('a snapshot that is read in parts', () => {
     );
   });
 
-  it('downloads a small file completely if the server ignores Range, and verifies its hash (V5)', () => {
+  it('downloads a small file completely if the server ignores Range, and verifies its hash (V1)', () => {
     const host = new FileHost(bytes(100 * 4096));
     host.permanentFault = 'ignores Range';
     const snapshot = reader(host);
@@ -257,7 +257,7 @@ describe('a snapshot that is read in parts', () => {
     expect(errorCode(() => read(old, 0, 100))).toBe('replaced');
   });
 
-  it('does not request a large file again from a server that ignores Range (V5)', async () => {
+  it('does not request a large file again from a server that ignores Range (V1)', async () => {
     const host = new FileHost(bytes(100 * 4096));
     host.permanentFault = 'ignores Range';
     const snapshot = reader(host, { maxDownloadBytes: 50_000 });
@@ -277,7 +277,7 @@ describe('a snapshot that is read in parts', () => {
     expect(host.requests.length).toBe(4);
   });
 
-  it('uses Last-Modified if there is no ETag, and avoids CORS preflight requests (V11)', () => {
+  it('uses Last-Modified if there is no ETag, and avoids CORS preflight requests (V8)', () => {
     const file = bytes(100 * 4096);
     let changed = 'Mon, 01 Jan 2024 00:00:00 GMT';
     const requests: Record<string, string>[] = [];
@@ -303,7 +303,7 @@ describe('a snapshot that is read in parts', () => {
 });
 
 describe('the missing part of a snapshot', () => {
-  it('is fetched in few requests and completes the file (V10)', () => {
+  it('is fetched in few requests and completes the file (V7)', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 30_000_000 }),
@@ -330,7 +330,7 @@ describe('the missing part of a snapshot', () => {
     );
   });
 
-  it('is complete and verified, or an error, regardless of server errors (V10)', async () => {
+  it('is complete and verified, or an error, regardless of server errors (V7)', async () => {
     await fc.assert(
       fc.asyncProperty(
         snapshots,
@@ -358,7 +358,7 @@ describe('the missing part of a snapshot', () => {
     );
   });
 
-  it('reuses cached blocks (V10)', async () => {
+  it('reuses cached blocks (V7)', async () => {
     const host = new FileHost(bytes(4 * KIB * KIB));
     const snapshot = reader(host, { cacheBytes: 1 << 24 });
     for (let page = 0; page < 500; page++) read(snapshot, page * 4096, 4096);
@@ -367,7 +367,7 @@ describe('the missing part of a snapshot', () => {
     expect(snapshot.total.bytes - before).toBe(host.file.length - before);
   });
 
-  it('continues where the URL expired (V12)', async () => {
+  it('continues where the URL expired (V6)', async () => {
     const host = new FileHost(bytes(9 * KIB * KIB));
     const snapshot = reader(host);
     const expireAfterFirstPart = (loaded: number): void => {
@@ -380,7 +380,7 @@ describe('the missing part of a snapshot', () => {
     expect(host.requests.map(({ from }) => from / KIB / KIB)).toEqual([0, 8, 8]);
   });
 
-  it('is rejected if one part belongs to another file (V10)', async () => {
+  it('is rejected if one part belongs to another file (V7)', async () => {
     const host = new FileHost(bytes(200 * 4096));
     const snapshot = reader(host);
     for (let number = 50; number < 150; number++) snapshot.blocks.put(number, new Uint8Array(4096));
@@ -392,7 +392,7 @@ describe('the missing part of a snapshot', () => {
 });
 
 describe('a newer snapshot', () => {
-  it('reuses unchanged pages (V8)', () => {
+  it('reuses unchanged pages (V5)', () => {
     fc.assert(
       fc.property(
         snapshots,
@@ -432,7 +432,7 @@ describe('the announcement of a snapshot', () => {
     format: 1,
   };
 
-  it('can name a relative or an absolute URL (V11)', () => {
+  it('can name a relative or an absolute URL (V8)', () => {
     expect(readSnapshot(good, 'https://a.test/files/latest.json')).toEqual({
       project: 'p',
       version: 3,
@@ -461,12 +461,12 @@ describe('the announcement of a snapshot', () => {
     [{ ...good, url: 'http://[' }, 'url'],
     [{ ...good, project: 7 }, 'project'],
     [{ ...good, format: 2 }, 'format 2'],
-  ])('is rejected with the reason: %j (V11)', (json, message) => {
+  ])('is rejected with the reason: %j (V8)', (json, message) => {
     expect(() => readSnapshot(json, 'https://a.test/latest.json')).toThrow(message);
   });
 });
 
-it.each([0, 1, 65_536, 65_537, 200_000])('hashes %i bytes like the server (V10)', async (length) => {
+it.each([0, 1, 65_536, 65_537, 200_000])('hashes %i bytes like the server (V7)', async (length) => {
   const file = bytes(length);
   expect(snapshotHash(file)).toBe(hashOf(file));
   expect(await snapshotHashAsync(file)).toBe(hashOf(file));
@@ -498,7 +498,7 @@ describe('a snapshot beyond 4 GiB', () => {
     };
   }
 
-  it('is read with page numbers and offsets of more than 32 bits (V3)', async () => {
+  it('is read with page numbers and offsets of more than 32 bits', async () => {
     const read = await sparseFile();
     const sqlite3 = await loadSqlite3({});
     new SnapshotFileSystem(sqlite3).file = { size: LAST * PAGE, read };
@@ -507,7 +507,7 @@ describe('a snapshot beyond 4 GiB', () => {
     db.close();
   });
 
-  it('is fetched in parts of the same size (V2)', () => {
+  it('is fetched in parts of the same size (V3)', () => {
     const size = 6 * 1024 ** 3;
     const at = (offset: number): number => (offset / PAGE) % 251;
     const snapshot = {

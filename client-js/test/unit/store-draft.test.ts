@@ -23,7 +23,7 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
     return { server, store, seen };
   }
 
-  it('notifies every observer and sends nothing; cancelling restores the state (S36)', async () => {
+  it('notifies every observer and sends nothing; cancelling restores the state (E1, E2)', async () => {
     const { server, store, seen } = await setUp();
     const before = store.get('annotation');
     const counts: unknown[] = [];
@@ -52,7 +52,7 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
     expect(() => draft.set('annotation/a1/x', 1)).toThrow(StoreError);
   });
 
-  it('is saved as one mutation with only the changes (S36)', async () => {
+  it('is saved as one mutation with only the changes (E3)', async () => {
     const { server, store, seen } = await setUp();
     const draft = store.draft();
     for (let x = 1; x <= 50; x++) draft.set('annotation/a1/x', x);
@@ -68,7 +68,7 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
     expect(server.pushes).toHaveLength(1);
   });
 
-  it('is validated when it is saved, and stays open if it is invalid (S36)', async () => {
+  it('is validated when it is saved, and stays open if it is invalid (E6)', async () => {
     const { server, store } = await setUp();
     const draft = store.draft();
     draft.set('annotation/a1/anchor/offset', 3);
@@ -81,7 +81,7 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
     ]);
   });
 
-  it('stays on top of edits by others, also after a reconnect and a reload (S36)', async () => {
+  it('stays on top of edits by others, also after a reconnect and a reload (E4)', async () => {
     const { server, store, seen } = await setUp();
     const draft = store.draft();
     draft.set('annotation/a1/x', 5);
@@ -99,7 +99,7 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
     expect(server.pushes.map((push) => push.changes)).toEqual([[['u', 'annotation', ['a1'], { count: 3 }]]]);
   });
 
-  it('can be read by observers while it is saved, cancelled or reopened (S36)', async () => {
+  it('can be read by observers while it is saved, cancelled or reopened (E1)', async () => {
     const { server, store } = await setUp();
     const received: unknown[] = [];
     let draft = store.draft();
@@ -121,7 +121,7 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
     expect(received.at(-1)).toEqual(closed);
   });
 
-  it('continues without a connection during a drag, and is saved as one mutation (S36)', async () => {
+  it('continues without a connection during a drag, and is saved as one mutation (E3)', async () => {
     const { server, store, seen } = await setUp();
     const draft = store.draft();
     for (let x = 1; x <= 20; x++) draft.set('annotation/a1/x', x);

@@ -16,7 +16,7 @@ describe.each(ENGINES)('a store on $name', (engine) => {
     return server;
   };
 
-  it('returns a row as a tree with its defaults and lists (S20)', async () => {
+  it('returns a row as a tree with its defaults and lists (S6)', async () => {
     const store = await connectStore(createServer());
     expect(store.get('annotation/a1')).toEqual({
       id: 'a1',
@@ -38,7 +38,7 @@ describe.each(ENGINES)('a store on $name', (engine) => {
     expect(store.get('scene')).toEqual({ title: 'A scene', grid: { step: 15 } });
   });
 
-  it('sends only the changes of a write, which its commit confirms (S21)', async () => {
+  it('sends only the changes of a write, which its commit confirms (S2, S3)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     const sent = store.set('annotation/a1', { x: 5, text: { font: { size: 12 } } }, { tag: 'slider' });
@@ -50,7 +50,7 @@ describe.each(ENGINES)('a store on $name', (engine) => {
     expect(store.status).toMatchObject({ pending: 0, version: 3, connection: 'online', user: 'ben', role: 'editor' });
   });
 
-  it('notifies a subscriber of the actual changes and their origin (S27)', async () => {
+  it('notifies a subscriber of the actual changes and their origin (O1, O4)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     const calls: [Tree | undefined, ChangeInfo][] = [];
@@ -70,7 +70,7 @@ describe.each(ENGINES)('a store on $name', (engine) => {
 it.each([
   ['a message', 10],
   ['POST', 300_000],
-])('reports a write by %s as committed if the feed is reset before its commit arrives (S604)', async (_, length) => {
+])('reports a write by %s as committed if the feed is reset before its commit arrives (S11)', async (_, length) => {
   const server = new FakeServer(ENGINES[0]!, SCENE);
   const store = await connectStore(server);
   server.intercept = (text) => (text.includes('"type":"commits"') ? '{"type":"reset","reason":"too large"}' : text);

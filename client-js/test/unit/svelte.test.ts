@@ -18,7 +18,7 @@ function record<T>({ subscribe }: Readable<T>): { values: T[]; unsubscribe: () =
   return { values, unsubscribe: subscribe((one) => values.push(one)) };
 }
 
-it('a value store emits changes and writes to the store or an open draft (S105)', async () => {
+it('a value store emits changes and writes to the store or an open draft (G3)', async () => {
   const { server, store } = await setUp();
   const draft = store.draft('annotation/a1');
   const [x, drafted] = [value<number>(store, 'annotation/a1/x'), value<number>(store, 'annotation/a1/x', draft)];
@@ -35,7 +35,7 @@ it('a value store emits changes and writes to the store or an open draft (S105)'
   expect(values).toEqual([1, 2, 3, 2, 4]);
 });
 
-it('stores exist for lists, queries, status, undo and presence (S105)', async () => {
+it('stores exist for lists, queries, status, undo and presence (G3)', async () => {
   const { store } = await setUp();
   const [names, count, history] = [
     record(list<{ name: Tree }>(store, 'annotation')),

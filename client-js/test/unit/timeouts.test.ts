@@ -20,7 +20,7 @@ describe('a request without a response', () => {
   const open = (server: FakeServer, url: string[], fetch: Platform['fetch']): ReturnType<typeof openStoreOn> =>
     openStoreOn({ url, project: PROJECT, engine: engine.name }, { ...server.platform, fetch });
 
-  it('goes to the next node after 10 s (S240)', async () => {
+  it('goes to the next node after 10 s (S13)', async () => {
     const server = createServer();
     const opening = open(server, ['http://hangs', 'http://fake'], (url, init) =>
       url.includes('hangs') ? never() : server.platform.fetch!(url, init),
@@ -30,7 +30,7 @@ describe('a request without a response', () => {
     expect((await opening).get('annotation/a1/name')).toBe('One');
   });
 
-  it('fails if there is no other node (S240)', async () => {
+  it('fails if there is no other node (S13)', async () => {
     const server = createServer();
     const opening = open(server, ['http://hangs'], never);
     const failed = expect(opening).rejects.toMatchObject({
@@ -42,7 +42,7 @@ describe('a request without a response', () => {
     await failed;
   });
 
-  it('fails when the response stalls, but not while it is slow (S240)', async () => {
+  it('fails when the response stalls, but not while it is slow (S13)', async () => {
     const { clock } = createServer();
     let stream!: ReadableStreamDefaultController<Uint8Array>;
     const body = new ReadableStream<Uint8Array>({
@@ -60,7 +60,7 @@ describe('a request without a response', () => {
     await failed;
   });
 
-  it('is repeated at the same server if it was for a token (S240)', async () => {
+  it('is repeated at the same server if it was for a token (S13)', async () => {
     const server = createServer();
     let silent = false;
     const token = (): string | Promise<string> => {
@@ -80,7 +80,7 @@ describe('a request without a response', () => {
 });
 
 describe('a lost network', () => {
-  it('is detected at once if the device reports it (S241)', async () => {
+  it('is detected at once if the device reports it (S14)', async () => {
     const server = createServer();
     let offline = (): void => undefined;
     const listening = {
@@ -99,7 +99,7 @@ describe('a lost network', () => {
     expect(store.status.connection).toBe('online');
   });
 
-  it('is detected within 10 s otherwise (S241)', async () => {
+  it('is detected within 10 s otherwise (S14)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     server.intercept = () => undefined;
@@ -107,7 +107,7 @@ describe('a lost network', () => {
     expect(store.status.connection).toBe('offline');
   });
 
-  it('is distinguished from a slow one: the next connection gets more time (S241)', async () => {
+  it('is distinguished from a slow one: the next connection gets more time (S14)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     server.intercept = (text) => (text.includes('pong') ? undefined : text);
@@ -119,7 +119,7 @@ describe('a lost network', () => {
   });
 });
 
-it('a fast clock does not cause repeated token requests (S242)', async () => {
+it('a fast clock does not cause repeated token requests (S15)', async () => {
   const server = createServer();
   let tokenRequests = 0;
   const token = (): string =>

@@ -34,7 +34,7 @@ function runCli(...args: string[]): string {
 }
 
 describe('sharelite types', () => {
-  it('writes a module for each contract of a folder, and only if it changed (S70)', () => {
+  it('writes a module for each contract of a folder, and only if it changed (G1)', () => {
     put('contracts/todo.schema.json', todo({ done: { type: 'boolean', default: false } }));
     put('contracts/other.schema.json', todo({}));
     expect(runCli('types', join(folder, 'contracts'), '-o', join(folder, 'src'))).toContain('todo.ts: written');
@@ -42,7 +42,7 @@ describe('sharelite types', () => {
     expect(runCli('types', join(folder, 'contracts'), '-o', join(folder, 'src'))).not.toContain('written');
   });
 
-  it('requires the discriminator of a union, and mentions no default of null (S70)', () => {
+  it('requires the discriminator of a union, and mentions no default of null (G1)', () => {
     const box = { type: 'object', properties: { kind: { const: 'box' } }, additionalProperties: false };
     const ball = { ...box, properties: { kind: { const: 'ball' } } };
     const shape = { oneOf: [box, ball], discriminator: { propertyName: 'kind' } };
@@ -59,11 +59,11 @@ describe('sharelite types', () => {
     [['types'], 'missing contract file'],
     [['types', 'nowhere.schema.json'], 'nowhere.schema.json: there is no such file'],
     [['types', '--fast'], '--fast'],
-  ])('explains invalid arguments: %j (S70)', (args, reason) => {
+  ])('explains invalid arguments: %j', (args, reason) => {
     expect(() => runCli(...args)).toThrow(reason);
   });
 
-  it('finds referenced files also by their `$id` (S70, C19)', () => {
+  it('finds referenced files also by their `$id` (C2)', () => {
     put('parts/name.json', { $id: 'https://example.com/name', type: 'string' });
     put('parts/item.json', {
       $id: 'https://example.com/item',
@@ -78,7 +78,7 @@ describe('sharelite types', () => {
     expect(runCli('types', path)).toMatch(/first\?: string;[\s\S]*last\?: string;/);
   });
 
-  it('uses `$id` as written, and ignores symlink loops (S70, C19)', () => {
+  it('uses `$id` as written, and ignores symlink loops (C2)', () => {
     symlinkSync('circle.json', join(folder, 'circle.json'));
     put('name.json', { $id: 'https://Example.com/%c3%bc/name', type: 'string' });
     put('item.json', { $id: 'https://Example.com/%c3%bc/sub/item', $ref: '../name' });
@@ -96,7 +96,7 @@ describe('sharelite types', () => {
     [{ properties: { t: { $ref: 'link.json' } } }, 'out of the folder'],
     [{ properties: { t: { $ref: 'https://example.com/x.json' } } }, 'nothing is fetched'],
     [{ properties: { t: { $ref: 'none.json' } } }, "c.schema.json#/properties/t/$ref: there is no file 'none.json'"],
-  ])('reports the file and the location of an error: %j (S70)', (document, reason) => {
+  ])('reports the file and the location of an error: %j (G1)', (document, reason) => {
     put('secret.json', '{}');
     const path = put('contracts/c.schema.json', document);
     symlinkSync(join(folder, 'secret.json'), join(folder, 'contracts/connection.json'));
@@ -107,7 +107,7 @@ describe('sharelite types', () => {
 describe('the Vite plugin', () => {
   const options = { contracts: 'contracts', output: 'src/contracts' };
 
-  it('writes the types before the build (S70)', async () => {
+  it('writes the types before the build (G1)', async () => {
     put('contracts/todo.schema.json', todo({ title: { type: 'string' } }));
     put(
       'src/main.ts',
@@ -124,7 +124,7 @@ describe('the Vite plugin', () => {
     expect(readFileSync(join(folder, 'src/contracts/todo.ts'), 'utf8')).toContain('title?: string;');
   });
 
-  it('watches a contract and the files that it refers to, and continues after an error (S70)', async () => {
+  it('watches a contract and the files that it refers to, and continues after an error (G1)', async () => {
     const part = put('contracts/parts/colour.json', { enum: ['red'] });
     put('contracts/todo.schema.json', todo({ colour: { $ref: 'parts/colour.json' } }));
     const server = await createServer({

@@ -54,7 +54,7 @@ function typeInto(store: Store, field: Field, ...steps: Tree[]): [shown: Tree | 
 afterEach(() => document.dispatchEvent(new Event('focusout')));
 
 describe('a field', () => {
-  it('shows the text as typed with its validation error, and stores it once it is valid (S251)', async () => {
+  it('shows the text as typed with its validation error, and stores it once it is valid (G5)', async () => {
     const { server, store } = await setUp();
     const field = bindField(store, 'sign/s/ink');
     expect(typeInto(store, field, '', '#12ab3')).toEqual([
@@ -78,7 +78,7 @@ describe('a field', () => {
     ]);
   });
 
-  it('accepts numbers as they are typed, and stores no remaining digit of an emptied field (S251)', async () => {
+  it('accepts numbers as they are typed, and stores no remaining digit of an emptied field (G5)', async () => {
     const { store } = await setUp();
     const [weight, size, count] = ['weight', 'size', 'count'].map((name) => bindField(store, `sign/s/${name}`));
     expect(typeInto(store, weight!, 12, 1, NaN)).toEqual([
@@ -110,7 +110,7 @@ describe('a field', () => {
     ]);
   });
 
-  it('shows the stored value when it loses focus, and keeps invalid input until another user changes the value (S251)', async () => {
+  it('shows the stored value when it loses focus, and keeps invalid input until another user changes the value (G5)', async () => {
     const { server, store } = await setUp();
     const [weight, ink] = [bindField(store, 'sign/s/weight'), bindField(store, 'sign/s/ink')];
     typeInto(store, weight, '0.10');
@@ -122,7 +122,7 @@ describe('a field', () => {
     expect([weight.get().value, ink.get().value]).toEqual([0.1, '#000000']);
   });
 
-  it('reports a deleted row without throwing (S251)', async () => {
+  it('reports a deleted row without throwing (G5)', async () => {
     const { server, store } = await setUp();
     const field = bindField(store, 'sign/s/title');
     field.get();
@@ -133,7 +133,7 @@ describe('a field', () => {
   });
 });
 
-it('a draft with an invalid value cannot be saved and stores nothing of it (S253)', async () => {
+it('a draft with an invalid value cannot be saved and stores nothing of it (E6)', async () => {
   const { server, store } = await setUp();
   const draft = store.draft('sign/s');
   for (const number of [12, 1, NaN]) draft.set('sign/s/weight', number);
@@ -157,7 +157,7 @@ describe('the bindings', () => {
     return page;
   }
 
-  it.each(['store', 'draft'])('a React field with a pattern accepts partial input, in the %s (S251)', async (where) => {
+  it.each(['store', 'draft'])('a React field with a pattern accepts partial input, in the %s (G5)', async (where) => {
     const { store } = await setUp();
     const Input = (): ReactElement => {
       const [ink, setInk] = useValue<string>('sign/s/ink');
@@ -181,7 +181,7 @@ describe('the bindings', () => {
     expect([shown.slice(0, 3), shown.at(-1), store.get('sign/s/ink')]).toEqual([['', '#', '#1'], '#12ab34', '#12ab34']);
   });
 
-  it('show nothing for properties that the contract lacks, and update when they are added (S252)', async () => {
+  it('show nothing for properties that the contract lacks, and update when they are added (S16)', async () => {
     const warned = vi.spyOn(console, 'warn').mockImplementation(() => undefined);
     const { server, store } = await setUp();
     const Part = (): ReactElement =>
@@ -214,7 +214,7 @@ describe('the bindings', () => {
     warned.mockRestore();
   });
 
-  it('Vue and Svelte show partial input (S251)', async () => {
+  it('Vue and Svelte show partial input (G5)', async () => {
     const { store } = await setUp();
     const app = createApp({}).use(storePlugin(store));
     const ink = app.runWithContext(() => effectScope().run(() => useVueValue<string>('sign/s/ink'))!);

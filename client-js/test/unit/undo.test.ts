@@ -91,7 +91,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     }
   });
 
-  it('keeps later edits by others and reports them (U2)', async () => {
+  it('keeps later edits by others and reports them (U3)', async () => {
     const { server, store, undo } = await setUp();
     store.set('annotation/a1', { x: 5, count: 1, note: 'mine' });
     await waitForIdle();
@@ -111,7 +111,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect(undo.canUndo).toBe(false);
   });
 
-  it('reverts a value that has not changed since the step, even if its row was deleted and restored (U2)', async () => {
+  it('reverts a value that has not changed since the step, even if its row was deleted and restored (U3)', async () => {
     const { server, store, undo } = await setUp();
     await store.set('annotation/a1/x', 5).confirmed;
     const [row] = server.read('SELECT name, "order", x FROM annotation WHERE id=\'a1\'') as [[string, string, number]];
@@ -122,7 +122,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect(store.get('annotation/a1/x')).toBe(0);
   });
 
-  it('undoing and redoing all steps changes nothing (U3)', async () => {
+  it('undoing and redoing all steps changes nothing (U2)', async () => {
     const { server, store, undo } = await setUp();
     store.set(X, 5);
     store.transact((t) =>
@@ -145,7 +145,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect(store.get('scene/title')).toBe('Theirs');
   });
 
-  it('skips a value changed by a concurrent commit, and reverts the rest (U4)', async () => {
+  it('skips a value changed by a concurrent commit, and reverts the rest (U3)', async () => {
     const { server, store, undo, late } = await setUp();
     store.set('annotation/a1', { x: 5, count: 1 });
     await waitForIdle();
@@ -162,7 +162,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect([store.get(X), store.get('annotation/a1/count')]).toEqual([8, 1]);
   });
 
-  it('removes an inserted row only if others did not change it (U5)', async () => {
+  it('removes an inserted row only if others did not change it (U3)', async () => {
     const { server, store, undo } = await setUp();
     store.transact((t) => void t.insert('annotation', { id: 'a2', name: 'Two', points: [{ id: 'q' }] }));
     store.transact((t) => void t.insert('annotation', { id: 'a3', name: 'Three' }));
@@ -182,7 +182,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect(store.get('annotation/a2/points/q/x')).toBe(9);
   });
 
-  it('restores a deleted row with its lists, unless its key is taken (U5)', async () => {
+  it('restores a deleted row with its lists, unless its key is taken (U3)', async () => {
     const { server, store, undo } = await setUp();
     const before = store.get('annotation/a1');
     store.transact((t) => t.delete('annotation/a1'));
@@ -197,7 +197,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect(store.get('annotation/a1/name')).toBe('Another');
   });
 
-  it('does not include a rejected step (U6)', async () => {
+  it('does not include a rejected step (U5)', async () => {
     const { server, store, undo } = await setUp();
     server.rejectionOf = (push) => (JSON.stringify(push.changes).includes('"x":7') ? 'invalid' : undefined);
     store.set(X, 5);
@@ -211,7 +211,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect([store.get(X), undo.canUndo]).toEqual([0, false]);
   });
 
-  it('keeps the step if the server rejects the undo (U6)', async () => {
+  it('keeps the step if the server rejects the undo (U5)', async () => {
     const { server, store, undo, late } = await setUp();
     store.set(X, 5);
     await waitForIdle();
@@ -227,7 +227,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     ]);
   });
 
-  it('removes a step whose undo the server rejects twice, so that older steps can be undone (U6, U607)', async () => {
+  it('removes a step whose undo the server rejects twice, so that older steps can be undone (U5)', async () => {
     const { server, store, undo } = await setUp();
     store.set('annotation/a1/count', 2);
     await store.set(X, 5).confirmed;
@@ -237,7 +237,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect([store.get(X), store.get('annotation/a1/count'), undo.canUndo]).toEqual([5, undefined, false]);
   });
 
-  it('confirms an undo whose second attempt is accepted (U607)', async () => {
+  it('confirms an undo whose second attempt is accepted (U5)', async () => {
     const { server, store, undo } = await setUp();
     await store.set(X, 5).confirmed;
     server.rejectionOf = () => (server.pushes.length === 2 ? 'conflict' : undefined);
@@ -245,7 +245,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect([(await sent!.confirmed).kind, await confirmed, store.get(X)]).toEqual(['rejected', true, 0]);
   });
 
-  it('omits what the contract no longer allows, and reports why (U6)', async () => {
+  it('omits what the contract no longer allows, and reports why (U5)', async () => {
     const { server, store, undo } = await setUp();
     store.transact((t) => {
       t.set('annotation/a1/name', 'Renamed');
@@ -266,7 +266,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect(store.get('annotation/a1/name')).toBe('One');
   });
 
-  it('continues after a contract changed the key of a table, and reports what remains (U6)', async () => {
+  it('continues after a contract changed the key of a table, and reports what remains (U5)', async () => {
     const { server, store, undo } = await setUp();
     store.set('scene/title', 'Mine');
     store.transact((t) => void t.insert('todo', { id: 1, title: 'Milk' }));
@@ -288,7 +288,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect([undo.undo().paths, store.get('scene/title')]).toEqual([['scene/title'], 'A scene']);
   });
 
-  it('works below an open draft, which stays unchanged (U7)', async () => {
+  it('works below an open draft, which stays unchanged (B3)', async () => {
     const { store, undo } = await setUp();
     store.set(X, 5);
     const draft = store.draft();
@@ -300,7 +300,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect(store.get(X)).toBe(0);
   });
 
-  it('restores what the server recorded, also after edits by others (U8)', async () => {
+  it('restores what the server recorded, also after edits by others (U4)', async () => {
     const { server, store, undo } = await setUp();
     server.paused = true;
     server.commit([['u', 'annotation', ['a1'], { x: 8 }]]);
@@ -313,7 +313,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect(store.get(X)).toBe(8);
   });
 
-  it('notifications have the tag and the origin `undo` (U9)', async () => {
+  it('notifications have the tag and the origin `undo` (O4)', async () => {
     const { store, undo } = await setUp();
     const notifications: unknown[] = [];
     store.subscribe(X, (value, { origin, tag }) => notifications.push([value, origin, tag]));
@@ -329,7 +329,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
 });
 
 describe('a rollback by this user', () => {
-  it('can be undone without reverting later edits by others (U247)', async () => {
+  it('can be undone without reverting later edits by others (U1)', async () => {
     const server = new FakeServer(ENGINES[0]!, SCENE);
     server.commit([
       ['i', 'annotation', ['a1'], { name: 'Harbour', order: 'a0' }],
@@ -348,7 +348,7 @@ describe('a rollback by this user', () => {
     expect(store.get('annotation')).toMatchObject([{ name: 'Harbour', note: 'theirs' }, { name: 'theirs' }]);
   });
 
-  it('is not an undo step if it arrived as a new file (U247)', async () => {
+  it('is not an undo step if it arrived as a new file (U1)', async () => {
     const server = new FakeServer(ENGINES[0]!, SCENE);
     const history = createUndoManager(await connectStore(server));
     expect([await history.adopt(server.version), history.canUndo]).toEqual([false, false]);

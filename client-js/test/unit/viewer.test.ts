@@ -78,7 +78,7 @@ async function withRunningClock<T>(clock: Clock, promise: Promise<T>): Promise<T
 }
 
 describe('a viewer', () => {
-  it('returns the same values as a store of the same version, by path and by query (V7)', async () => {
+  it('returns the same values as a store of the same version, by path and by query (V2)', async () => {
     const server = createServer();
     const store = await connectStore(server);
     const viewer = await new Publisher(server).open();
@@ -92,7 +92,7 @@ describe('a viewer', () => {
     expect(() => viewer.subscribe({ rows: 'scene' }, () => undefined)).toThrow('not a list');
   });
 
-  it('reads only the required part of the file, and reports how much (V2)', async () => {
+  it('reads only the required part of the file, and reports how much (V3)', async () => {
     const publisher = new Publisher(createServer());
     const viewer = await publisher.open();
     const onTraffic = vi.fn();
@@ -105,7 +105,7 @@ describe('a viewer', () => {
     expect(onTraffic.mock.calls[1]![0]).toEqual({ bytes: 0, requests: 0 });
   });
 
-  it('never writes, regardless of the text of a query (V15)', async () => {
+  it('never writes, regardless of the text of a query (V9)', async () => {
     const viewer = await new Publisher(createServer()).open();
     for (const sql of [
       'DELETE FROM todo',
@@ -120,7 +120,7 @@ describe('a viewer', () => {
     expect(await viewer.query('SELECT count(*) AS n FROM annotation')).toEqual([{ n: 1 }]);
   });
 
-  it('returns cached results at once, and notifies subscribers of newer ones (V7)', async () => {
+  it('returns cached results at once, and notifies subscribers of newer ones (V2)', async () => {
     const viewer = await new Publisher(createServer()).open();
     const notifications: [Tree | undefined, ChangeInfo][] = [];
     expect(viewer.get('annotation/a1/name')).toBeUndefined();
@@ -148,7 +148,7 @@ describe('a viewer', () => {
     expect(await viewer.query('SELECT count(DISTINCT title) AS n FROM todo')).toEqual([{ n: 2 }]);
   });
 
-  it('stops a cancelled query, also while it only computes (V6)', async () => {
+  it('stops a cancelled query, also while it only computes (V4)', async () => {
     const viewer = await new Publisher(createServer()).open();
     const stop = new AbortController();
     const forever = viewer.query(
@@ -163,7 +163,7 @@ describe('a viewer', () => {
     await expect(viewer.fetch('scene', { signal: AbortSignal.abort() })).rejects.toMatchObject({ code: 'aborted' });
   });
 
-  it('retries after temporary errors, reports them, and later queries succeed (V14)', async () => {
+  it('retries after temporary errors, reports them, and later queries succeed (V6)', async () => {
     const publisher = new Publisher(createServer());
     const { clock } = publisher.server;
     const viewer = await publisher.open();
@@ -182,7 +182,7 @@ describe('a viewer', () => {
     expect(viewer.status.connection).toBe('online');
   });
 
-  it('continues with a new URL after the old one expired (V12)', async () => {
+  it('continues with a new URL after the old one expired (V6)', async () => {
     const publisher = new Publisher(createServer());
     publisher.signature = '?s=1';
     const viewer = await publisher.open();
@@ -193,7 +193,7 @@ describe('a viewer', () => {
     expect(viewer.snapshot.url).toBe(`http://fake/v1/snapshots/${PROJECT}/${viewer.snapshot.version}-snapshot.db?s=2`);
   });
 
-  it('stays online while it renews its URL (V12)', async () => {
+  it('stays online while it renews its URL (V6)', async () => {
     const publisher = new Publisher(createServer());
     const viewer = await publisher.open();
     const onStatus = vi.fn();
@@ -203,7 +203,7 @@ describe('a viewer', () => {
     expect(onStatus).not.toHaveBeenCalled();
   });
 
-  it('reports a snapshot that was retired after its URL expired (V9)', async () => {
+  it('reports a snapshot that was retired after its URL expired (V5)', async () => {
     const publisher = new Publisher(createServer());
     const viewer = await publisher.open();
     publisher.retired.add(publisher.newest);
@@ -214,7 +214,7 @@ describe('a viewer', () => {
     expect(await viewer.refresh()).toBe(true);
   });
 
-  it('answers all waiting queries after the URL expired (V12)', async () => {
+  it('answers all waiting queries after the URL expired (V6)', async () => {
     const publisher = new Publisher(createServer());
     publisher.signature = '?s=1';
     const viewer = await publisher.open();
@@ -228,7 +228,7 @@ describe('a viewer', () => {
   it.each([
     ['the pages that differ', true],
     ['no list', false],
-  ])('switches to a newer snapshot with %s, and notifies of the differences (V8)', async (_, listsPages) => {
+  ])('switches to a newer snapshot with %s, and notifies of the differences (V5)', async (_, listsPages) => {
     const server = createServer();
     const publisher = new Publisher(server);
     publisher.listsPages = listsPages;
@@ -281,7 +281,7 @@ describe('a viewer', () => {
     expect(await viewer.refresh()).toBe(false);
   });
 
-  it('reports a retired version and continues with a newer one (V9)', async () => {
+  it('reports a retired version and continues with a newer one (V5)', async () => {
     const server = createServer();
     const publisher = new Publisher(server);
     const viewer = await publisher.open();
@@ -301,7 +301,7 @@ describe('a viewer', () => {
     expect(viewer.status.connection).toBe('online');
   });
 
-  it('is online again after the file was missing for a moment (V9)', async () => {
+  it('is online again after the file was missing for a moment (V5)', async () => {
     const publisher = new Publisher(createServer());
     const viewer = await publisher.open();
     await viewer.fetch('annotation');
@@ -315,7 +315,7 @@ describe('a viewer', () => {
     expect(viewer.status.error).toBeUndefined();
   });
 
-  it('notifies subscribers while a newer snapshot cannot be opened (V7, V8)', async () => {
+  it('notifies subscribers while a newer snapshot cannot be opened (V2, V5)', async () => {
     const server = createServer();
     const publisher = new Publisher(server);
     const viewer = await publisher.open();
@@ -330,7 +330,7 @@ describe('a viewer', () => {
     expect(notifications).toHaveBeenCalledWith('Three', expect.anything());
   });
 
-  it('keeps its snapshot if the newer one cannot be opened (V8)', async () => {
+  it('keeps its snapshot if the newer one cannot be opened (V5)', async () => {
     const server = createServer();
     const publisher = new Publisher(server);
     const viewer = await publisher.open();
@@ -344,7 +344,7 @@ describe('a viewer', () => {
     expect(await viewer.fetch('todo/3/title')).toBe('Later');
   });
 
-  it('becomes a store at exactly its version, and reuses cached blocks (V10)', async () => {
+  it('becomes a store at exactly its version, and reuses cached blocks (V7)', async () => {
     const server = createServer();
     const publisher = new Publisher(server);
     const viewer = await publisher.open();
@@ -365,7 +365,7 @@ describe('a viewer', () => {
     store.close();
   });
 
-  it('becomes a store that has the rights of its user at once (V10)', async () => {
+  it('becomes a store that has the rights of its user at once (V7)', async () => {
     const server = createServer();
     server.welcomeOverrides = { role: 'reader', edits: [] };
     const store = await (await new Publisher(server).open()).join();
@@ -374,7 +374,7 @@ describe('a viewer', () => {
     store.close();
   });
 
-  it('reports that there is no server to join, without downloading anything (V10)', async () => {
+  it('reports that there is no server to join, without downloading anything (V7)', async () => {
     const publisher = new Publisher(createServer());
     const viewer = await publisher.open();
     const before = viewer.traffic.requests;
@@ -386,7 +386,7 @@ describe('a viewer', () => {
     expect(viewer.traffic.requests).toBe(before);
   });
 
-  it('opens a folder on a file host, without a server (V11)', async () => {
+  it('opens a folder on a file host, without a server (V8)', async () => {
     const server = createServer();
     const publisher = new Publisher(server);
     server.reachable = false;
@@ -411,7 +411,7 @@ describe('a viewer', () => {
     vi.restoreAllMocks();
   });
 
-  it('rejects queries after it was closed (V7)', async () => {
+  it('rejects queries after it was closed (V2)', async () => {
     const viewer = await new Publisher(createServer()).open();
     const waiting = viewer.query('SELECT 1');
     viewer.close();

@@ -36,7 +36,7 @@ async function setUp() {
 }
 
 describe('Vue', () => {
-  it('follows paths, lists and queries, also when the path changes (S72)', async () => {
+  it('follows paths, lists and queries, also when the path changes (G3)', async () => {
     const { store, setup } = await setUp();
     const id = ref('a1');
     const seen: unknown[] = [];
@@ -56,7 +56,7 @@ describe('Vue', () => {
     expect([seen, list.value.length, names.value]).toEqual([[1, 2, 0, 3], 2, [{ name: 'Two' }]]);
   });
 
-  it('writes through a ref, into the store or the surrounding draft (S72)', async () => {
+  it('writes through a ref, into the store or the surrounding draft (G3)', async () => {
     const { server, store, setup } = await setUp();
     setup(() => (useValue<number>('annotation/a1/x').value = 5));
     await waitForIdle();
@@ -73,7 +73,7 @@ describe('Vue', () => {
     expect([draft.changes, server.pushes.length]).toEqual([['annotation/a1/x'], 1]);
   });
 
-  it('shows presence and status until its scope ends (S72)', async () => {
+  it('shows presence and status until its scope ends (G3)', async () => {
     const { server, store, scope, setup } = await setUp();
     const { status, presence, row } = setup(() => ({
       status: useStatus(),
@@ -92,7 +92,7 @@ describe('Vue', () => {
     expect(row.value!.x).toBe(1);
   });
 
-  it('shows and runs undo (S72)', async () => {
+  it('shows and runs undo (G3)', async () => {
     const { store, setup } = await setUp();
     const { canUndo, canRedo, undoTag, undo } = setup(() => useUndo());
     store.set('annotation/a1/x', 9, { tag: 'move' });
@@ -101,7 +101,7 @@ describe('Vue', () => {
     expect([canRedo.value, store.get('annotation/a1/x')]).toEqual([true, 1]);
   });
 
-  it('explains a missing store (S72)', () => {
+  it('explains a missing store (G3)', () => {
     expect(() => createApp({}).runWithContext(() => useStore())).toThrow('provideStore');
   });
 });

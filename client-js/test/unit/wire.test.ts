@@ -34,7 +34,7 @@ describe.each(ENGINES)('values on $name', (engine) => {
     return db;
   }
 
-  it.each(values)('have the agreed encoding: $name (S13)', ({ column, sql, wire }) => {
+  it.each(values)('have the agreed encoding: $name (S5)', ({ column, sql, wire }) => {
     const db = table(column);
     db.exec(`INSERT INTO t VALUES(${sql})`);
     const [type, value] = db.get('SELECT typeof(v), v FROM t')!;
@@ -43,7 +43,7 @@ describe.each(ENGINES)('values on $name', (engine) => {
     expect(encodeValue(cell, column)).toEqual(wire);
   });
 
-  it.each(values)('are stored unchanged: $name (S13)', ({ column, sql, wire, also = [] }) => {
+  it.each(values)('are stored unchanged: $name (S5)', ({ column, sql, wire, also = [] }) => {
     for (const form of [wire, ...also]) {
       const db = table(column);
       db.run('INSERT INTO t VALUES(?)', [decodeValue(form)]);
@@ -53,25 +53,25 @@ describe.each(ENGINES)('values on $name', (engine) => {
   });
 });
 
-it.each(rejected.map((json) => [JSON.stringify(json), json]))('rejects %s as a value (S13)', (_, json) => {
+it.each(rejected.map((json) => [JSON.stringify(json), json]))('rejects %s as a value (S5)', (_, json) => {
   expect(() => decodeValue(json)).toThrow(WireError);
 });
 
-it('encode a large real so that it is not read as an integer (S13)', () => {
+it('encode a large real so that it is not read as an integer (S5)', () => {
   expect(encodeValue(1e20, 'REAL')).toEqual({ $r: 1e20 });
 });
 
-it('reject what JSON cannot express (S13)', () => {
+it('reject what JSON cannot express (S5)', () => {
   expect(() => encodeValue(Infinity, 'REAL')).toThrow(RangeError);
 });
 
-it('decode every key that they encode (S13)', () => {
+it('decode every key that they encode (S5)', () => {
   const keys = [['a', 1], ['a,1'], [9007199254740993n], ['\0'], [new Uint8Array([1, 2])], ['"']];
   for (const key of keys) expect(parseKeyText(keyText(key))).toEqual(key);
   expect(new Set(keys.map(keyText)).size).toBe(keys.length);
 });
 
-it('never reaches a prototype through a column called __proto__ (S13)', () => {
+it('never reaches a prototype through a column called __proto__ (S5)', () => {
   const change = decodeChange(JSON.parse('["u","t",["a"],{"__proto__":1},{"__proto__":{"$r":2}}]'));
   expect(Object.keys(change[3]!)).toEqual(['__proto__']);
   expect(JSON.stringify(encodeChange(change, new Map()))).toBe(
@@ -80,7 +80,7 @@ it('never reaches a prototype through a column called __proto__ (S13)', () => {
   expect(({} as { polluted?: unknown }).polluted).toBe(undefined);
 });
 
-it('encode a push as the server expects it (S13)', () => {
+it('encode a push as the server expects it (S5)', () => {
   const types = new Map<string, ColumnType>([
     ['x', 'REAL'],
     ['data', 'ANY'],
@@ -107,11 +107,11 @@ it.each([
   [{ v: 1, kind: 'edit', changes: [['u', 't', ['a'], {}]] }],
   [{ v: 1, kind: 'schema', changes: [], steps: [1] }],
   [{ v: 1, kind: 'edit', changes: [], id: ['c'] }],
-])('reject an invalid commit: %j (S13)', (json) => {
+])('reject an invalid commit: %j (S5)', (json) => {
   expect(() => decodeCommit(json)).toThrow(WireError);
 });
 
-it('keep the metadata of a commit (S13)', () => {
+it('keep the metadata of a commit (S5)', () => {
   const commit = {
     v: 2,
     id: ['c', 1],

@@ -32,7 +32,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     return { server, store: await connectStore(server) };
   }
 
-  it('inserts a row with all its content at the end of its list (S22)', async () => {
+  it('inserts a row with all its content at the end of its list (S7)', async () => {
     const { server, store } = await setUp();
     let path = '';
     await store.transact((t) => {
@@ -74,7 +74,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     expect(store.get(`${path}/points/q/marks/${mark._id}/size`)).toBe(4);
   });
 
-  it('replaces a list with as few changes as possible (S23)', async () => {
+  it('replaces a list with as few changes as possible (S3)', async () => {
     const { server, store } = await setUp();
     await store.set('annotation/a1/points', [{ id: 'p3', x: 3 }, { id: 'p1', x: 1 }, { id: 'p9' }]).confirmed;
     expect(changesOf(server)).toEqual([
@@ -93,7 +93,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     expect(server.pushes).toHaveLength(1);
   });
 
-  it('keeps the rows of a list with hidden keys, by position if no key is given (S23)', async () => {
+  it('keeps the rows of a list with hidden keys, by position if no key is given (S3)', async () => {
     const { server, store } = await setUp();
     store.set('annotation/a1/points/p1/marks', [{ size: 1 }, { size: 2 }]);
     const before = store.get('annotation/a1/points/p1/marks') as { _id: string; size: number }[];
@@ -106,7 +106,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     expect(store.get('annotation/a1/points/p1/marks')).toEqual([{ _id: before[1]!._id, size: 2 }]);
   });
 
-  it('null resets to the default, and a value equal to the default is stored as NULL (S22)', async () => {
+  it('null resets to the default, and a value equal to the default is stored as NULL (S7)', async () => {
     const { server, store } = await setUp();
     await store.set('annotation/a1/x', null).confirmed;
     expect(changesOf(server)).toEqual([['u', 'annotation', ['a1'], { x: null }]]);
@@ -119,7 +119,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     expect(store.get('annotation/a1/points')).toEqual([]);
   });
 
-  it('deletes a row with its lists, and inserts a row by its path (S22)', async () => {
+  it('deletes a row with its lists, and inserts a row by its path (S7)', async () => {
     const { server, store } = await setUp();
     await store.transact((t) => t.delete('annotation/a1')).confirmed;
     expect(server.read('SELECT count(*) FROM "annotation.points"')).toEqual([[0]]);
@@ -130,7 +130,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     expect(await store.query('SELECT done FROM todo')).toEqual([{ done: 1 }]);
   });
 
-  it('rejects invalid values at once with table, key and pointer, without any effect (S24)', async () => {
+  it('rejects invalid values at once with table, key and pointer, without any effect (S4)', async () => {
     const { server, store } = await setUp();
     const before = store.get('annotation');
     const half = (then: (t: Parameters<Parameters<Store['transact']>[0]>[0]) => void) => (): unknown =>
@@ -165,7 +165,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     expect(server.pushes).toEqual([]);
   });
 
-  it('inserting an existing row has no effect, also if the error is caught (S24)', async () => {
+  it('inserting an existing row has no effect, also if the error is caught (S4)', async () => {
     const { server, store } = await setUp();
     const before = store.get('annotation/a1');
     store.transact((t) => {
@@ -179,7 +179,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     expect(changesOf(server)).toEqual([['u', 'annotation', ['a1'], { x: 4 }]]);
   });
 
-  it('checks the number of items of a changed list (S24)', async () => {
+  it('checks the number of items of a changed list (S4)', async () => {
     const { store } = await setUp();
     const many = Array.from({ length: 10 }, (_, at) => ({ id: `p${at}` }));
     expect(rejection(() => store.set('annotation/a1/points', many)).errors).toEqual([
@@ -193,7 +193,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     ]);
   });
 
-  it('sends the actual changes of SQL, and reads in a transaction see them (S25)', async () => {
+  it('sends the actual changes of SQL, and reads in a transaction see them (S3)', async () => {
     const { server, store } = await setUp();
     await store.transact((t) => {
       t.sql('UPDATE "annotation.points" SET x = x * 2 WHERE x > ?', [1]);
@@ -206,7 +206,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     ]);
   });
 
-  it('rejects queries that write (S25)', async () => {
+  it('rejects queries that write (S8)', async () => {
     const { store } = await setUp();
     await expect(store.query('DELETE FROM annotation')).rejects.toMatchObject({ code: 'invalid' });
     await expect(store.query('WITH a AS (SELECT 1) DELETE FROM annotation')).rejects.toMatchObject({ code: 'invalid' });
@@ -217,7 +217,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     expect(store.get('annotation/a1/x')).toBe(3);
   });
 
-  it('accepts the JavaScript values of each contract type (S22)', async () => {
+  it('accepts the JavaScript values of each contract type (S7)', async () => {
     const { server, store } = await setUp();
     await store.set('annotation/a1', {
       count: 9007199254740993n,
@@ -241,7 +241,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
       expect(rejection(() => store.set(`annotation/a1/${property}`, value as Tree)).code, property).toBe('invalid');
   });
 
-  it('stores JSON values, a Date as text, and rejects other objects by name (S22)', async () => {
+  it('stores JSON values, a Date as text, and rejects other objects by name (S7)', async () => {
     const { store } = await setUp();
     store.set('annotation/a1/tags', [new Date(0), 'x'] as never);
     expect(store.get('annotation/a1/tags')).toEqual(['1970-01-01T00:00:00.000Z', 'x']);
@@ -252,7 +252,7 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     expect(canonical(runInNewContext('({ b: [{}], a: 1 })'))).toBe('{"a":1,"b":[{}]}');
   });
 
-  it('reports an invalid path without reading anything (S20)', async () => {
+  it('reports an invalid path without reading anything (S6)', async () => {
     vi.spyOn(console, 'warn').mockReturnValue();
     const { store } = await setUp();
     for (const path of ['', 'nothing', 'annotation/a1/nope', 'scene/nope', 'annotation.points/a1'])

@@ -38,7 +38,7 @@ it.each<[Schema, Tree, string]>([
   [{ oneOf: [{}, {}] }, 1, '必须恰好符合一种允许的格式'],
   [{ not: {} }, 1, '不允许使用该值'],
   [{ items: false }, [1], '不允许使用该值'],
-])('a violation of %j has a Chinese message (S470)', (schema, value, expected) => {
+])('a violation of %j has a Chinese message', (schema, value, expected) => {
   expect(new SchemaValidator(new Document(schema)).errors(schema, value, '').map(errorMessage)).toEqual([expected]);
 });
 
@@ -62,20 +62,20 @@ it.each<[string, (store: Store) => unknown]>([
   ['不存在属性 colour', (store) => store.set('note/a', { colour: 'red' })],
   ['不能超过 1 项', (store) => store.set('note/b', {})],
   ['该对象已存在', (store) => store.transact((t) => t.insert('note', { id: 'a' }))],
-])('a failed write is explained as %s (S470)', async (expected, write) => {
+])('a failed write is explained as %s', async (expected, write) => {
   const message = await storeWithNote()
     .then(write)
     .catch((error: StoreError) => errorMessage(error));
   expect(message).toContain(expected);
 });
 
-it('the errors of a draft have no path, because forms show them at their field (S470)', async () => {
+it('the errors of a draft have no path, because forms show them at their field', async () => {
   const draft = (await storeWithNote()).draft('note/a');
   draft.set('note/a/size', 49);
   expect(draft.errors.map(errorMessage)).toEqual(['不能大于 48']);
 });
 
-it('messages without a translation are kept (S470)', () => {
+it('messages without a translation are kept', () => {
   expect(errorMessage({ code: 'failed', message: 'approval is required' })).toBe('操作失败：approval is required');
   expect(errorMessage(new TypeError('x is not a function'))).toBe('x is not a function');
 });

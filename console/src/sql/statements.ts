@@ -1,6 +1,6 @@
 const TOKEN = /--.*|\/\*[\s\S]*?\*\/|'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|\w+|\S/g;
 
-/** The statements of a script, grouped into requests. A statement that changes tables needs its own (SPEC Q17). */
+/** The statements of a script, grouped into requests. A statement that changes tables needs its own. */
 export function requestsOf(script: string): string[][] {
   const requests: string[][] = [[]];
   for (const sql of splitStatements(script)) {

@@ -128,7 +128,7 @@ class ApiRoute(Route):
     async def _serve(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive, send)
         server = backend(request)
-        if self.path.startswith(PROJECT):  # hundreds of requests for one project must not delay the others (SPEC W280)
+        if self.path.startswith(PROJECT):  # hundreds of requests for one project must not delay the others (SPEC W11)
             await server.catalog.scheduler.wait_for_turn(scope["path_params"]["project"])
         identity = ANONYMOUS_IDENTITY
         try:

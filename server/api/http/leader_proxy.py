@@ -1,4 +1,4 @@
-"""Forwards writing requests from followers to the leader of the cluster (SPEC K56).
+"""Forwards writing requests from followers to the leader of the cluster (SPEC K4).
 
 The follower responds when it has applied the result itself, so that the client can read its own write. Mutations have
 their own path, with their ids. The follower authenticates the caller and passes the identity on over the cluster's
@@ -59,7 +59,7 @@ class LeaderProxy:
         try:
             if leading and not PROVEN_BY_ROUTE.fullmatch(path):
                 # This node may have been deposed without knowing it, and a rejection writes no log entry that would
-                # show this. So it first proves that it still leads (SPEC K200).
+                # show this. So it first proves that it still leads (SPEC K5).
                 await server.node.wait_for_catalog(strict=False)
             elif not leading and not FORWARDED_BY_ROUTE.fullmatch(path):
                 response = await _forward(Request(scope, receive), path, server, server.node)

@@ -1,4 +1,4 @@
-"""Relays presence and signals between cluster nodes, so that clients see each other on all nodes (SPEC K63)."""
+"""Relays presence and signals between cluster nodes, so that clients see each other on all nodes (SPEC W3)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""SQL over a websocket, for database drivers. Message formats: SPEC Q.
+"""SQL over a websocket, for database drivers. Message formats: docs/protocol.md.
 
 Requests are processed one after another. Each connection has at most one transaction, which is rolled back when the
 connection ends.

@@ -161,7 +161,7 @@ class RaftClient:
         try:
             status = self._process.read(self._receive)
             why = "" if self._stopping else self._failure or f"the Raft process exited with status {status}"
-        except Exception as problem:  # any error raised by the owner ends the port: K7
+        except Exception as problem:  # any error raised by the owner ends the port
             logger.exception("processing a record of the Raft log failed")
             why = f"processing a record of the Raft log failed: {problem!r}"
         with self._lock:

@@ -1,5 +1,5 @@
 """Merges the changes of one project into another: a fork into its origin, the origin into a fork, or one fork into
-another (SPEC H21). Event loop's thread; logs are read on reader threads."""
+another (SPEC H9). Event loop's thread; logs are read on reader threads."""
 
 from __future__ import annotations
 

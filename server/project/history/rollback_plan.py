@@ -1,4 +1,4 @@
-"""Computes the changes that restore a past version, and what cannot be restored (SPEC H3, H9). No I/O."""
+"""Computes the changes that restore a past version, and what cannot be restored (SPEC H5, H6). No I/O."""
 
 from __future__ import annotations
 

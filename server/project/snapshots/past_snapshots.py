@@ -1,4 +1,4 @@
-"""Builds snapshots of past versions in a separate process (SPEC H11).
+"""Builds snapshots of past versions in a separate process (SPEC H1).
 
 Call it on a reader thread: it blocks until the snapshot is ready. Commits continue meanwhile.
 """

@@ -1,6 +1,6 @@
 """Creates the snapshots of an open project, one at a time. Callers that wait share the next one (SPEC I).
 
-In a cluster, the leader publishes snapshots and the other nodes copy them (SPEC K76). A follower builds its own only
+In a cluster, the leader publishes snapshots and the other nodes copy them (SPEC K9). A follower builds its own only
 for a client that needs a newer one. Event loop's thread.
 """
 

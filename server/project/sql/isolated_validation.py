@@ -1,4 +1,4 @@
-"""Lets pipeline threads validate large values in the query processes (SPEC C760)."""
+"""Lets pipeline threads validate large values in the query processes (SPEC C6)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Runs all SQL from clients in a pool of processes that have limited memory and can be killed (SPEC Q640 to Q643).
+"""Runs all SQL from clients in a pool of processes that have limited memory and can be killed (SPEC Q7, Q8).
 
 A request gets a process of its own, so the limits of the process are those of the request. Only the statements of an
 open transaction must run where it began, even if another request is running there.

@@ -1,4 +1,4 @@
-"""The process that runs SQL from clients: reads, dry runs and changes of tables (SPEC Q640).
+"""The process that runs SQL from clients: reads, dry runs and changes of tables (SPEC Q7).
 
 SQLite looks for an interrupt only between the steps of a loop, and counts memory only for the whole process. So only
 the limits of a process, and killing it, bound a statement. `queries.py` is the parent's side.

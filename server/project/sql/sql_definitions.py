@@ -1,4 +1,4 @@
-"""Translates CREATE, ALTER and DROP statements into changes of a project's contract (SPEC Q17).
+"""Translates CREATE, ALTER and DROP statements into changes of a project's contract (SPEC Q13).
 
 Only inferred contracts can be changed this way, not handwritten ones. The statement runs on an empty database with the
 same tables, and the new contract is read from the result. Like all SQL from clients it runs in a query process:

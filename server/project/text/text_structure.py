@@ -1,4 +1,4 @@
-"""Decides which updates of a shared text are valid, and in which order they apply (SPEC Y4, Y5, Y624).
+"""Decides which updates of a shared text are valid, and in which order they apply (SPEC Y6, Z1).
 
 pycrdt 0.14 loses letters if it gets updates out of order. client-js/src/text/structure.ts has the same rules.
 """

@@ -1,4 +1,4 @@
-"""Translate row operations written for an earlier contract to the current one (SPEC C25, M23).
+"""Translate row operations written for an earlier contract to the current one (SPEC C13).
 
 Only tables and properties that an operation names matter. Values are converted as an upgrade converts rows: a NULL that
 stood for a changed default becomes the old default, new rows get the initial values of new properties, and NULLs of

@@ -1,4 +1,4 @@
-"""Follow tables and columns from one contract to a later one (SPEC C300, C608 to C611).
+"""Follow tables and columns from one contract to a later one (SPEC C11, C14).
 
 A name identifies a table or property only within one contract. Each upgrade matches the names once, by name and by
 `x-sql.renamedFrom`, and records the result in its commit. Everything else follows these records.

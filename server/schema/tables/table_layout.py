@@ -281,7 +281,7 @@ class TableLayout:
 
 
 def _columns_can_hold(group: ObjectLayout) -> bool:
-    """An object that can be absent or null needs all its columns to be NULL then, and only then (SPEC C685)."""
+    """An object that can be absent or null needs all its columns to be NULL then, and only then."""
     if not group.sparse:
         return not group.nullable
     has_stored_default = any(leaf.stored_default is not None for leaf in group.leaves)

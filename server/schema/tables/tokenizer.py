@@ -1,4 +1,4 @@
-"""Split text into words for the full-text index: the FTS5 tokenizer `sharelite` (SPEC T3).
+"""Split text into words for the full-text index: the FTS5 tokenizer `sharelite` (SPEC T2).
 
 SQLite's `unicode61` separates words at spaces and punctuation. Chinese, Japanese and Thai have none within a sentence,
 so each character of these scripts is a token. FTS5 searches for a word of several tokens as a phrase, which matches

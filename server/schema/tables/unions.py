@@ -60,7 +60,7 @@ class SchemaResolver:
         return found | implied, where
 
     def resolve_rows(self, schema: Any, location: str) -> tuple[Schema, str]:
-        """Like `resolve`, but a union of objects becomes one object with the properties of all of them (SPEC C688)."""
+        """Like `resolve`, but a union of objects becomes one object with the properties of all of them."""
         found, where = self.resolve(schema, location)
         keyword = next((keyword for keyword in UNION_KEYWORDS if keyword in found), None)
         if keyword is None or "properties" in found:

@@ -219,7 +219,7 @@ def _own_weight(schema: Schema) -> int:
 
 
 def _causes(errors: Iterable[jsonschema_rs.ValidationError]) -> Iterator[jsonschema_rs.ValidationError]:
-    """Replace the error of a union with those of the one alternative that an object is meant to be (SPEC C800)."""
+    """Replace the error of a union with those of the one alternative that an object is meant to be (SPEC M14)."""
     kinds = jsonschema_rs.ValidationErrorKind
     for error in errors:
         meant = []

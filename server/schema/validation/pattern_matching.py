@@ -1,4 +1,4 @@
-"""Match texts against the patterns of a contract, without backtracking and within limits (SPEC C681, C682).
+"""Match texts against the patterns of a contract, without backtracking and within limits (SPEC C6).
 
 Rust's `regex` does the matching. It has no lookahead, which Zod and Pydantic generate; `_LookaheadSearch` adds that.
 """

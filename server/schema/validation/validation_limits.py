@@ -1,4 +1,4 @@
-"""Limits the time of validation, and the size of what the serving process validates itself (SPEC C682, C760).
+"""Limits the time of validation, and the size of what the serving process validates itself (SPEC C6).
 
 jsonschema-rs cannot be interrupted and holds the interpreter lock, so one long call stops the whole server. The *work*
 of a call is the size of the value in bytes times the *weight* of the schema. One unit takes up to 100 ns (measured).

@@ -1,4 +1,4 @@
-"""Decide which snapshots can be removed (SPEC I11). Pure logic; removes nothing."""
+"""Decide which snapshots can be removed (SPEC I5). Pure logic; removes nothing."""
 
 from __future__ import annotations
 

@@ -165,7 +165,7 @@ def hidden_commits(path: Path) -> int:
 
 
 class WalOverlay:
-    """The database as of one commit, read in chunks as a snapshot stores them. Page 1 is normalised (SPEC I2).
+    """The database as of one commit, read in chunks as a snapshot stores them. Page 1 is normalised.
 
     Creating an overlay takes constant time however long the write-ahead log is, because commits wait for it.
     """

@@ -1,4 +1,4 @@
-"""Merges the changes of another project into the current rows, property by property (SPEC H21, H22, H600 to H602).
+"""Merges the changes of another project into the current rows, property by property (SPEC H9, H10, H11).
 
 A decision about a row covers the rows that belong to it: the items of its nested lists, its descendants in a tree, and
 the rows that a cascade deletes with it. Only reads, through `Rows`.

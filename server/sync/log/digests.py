@@ -1,4 +1,4 @@
-"""The two digests of a project: a hash chain over its log, and a sum over its cells (SPEC L6, L7).
+"""The two digests of a project: a hash chain over its log, and a sum over its cells.
 
 The row digest is a sum mod 2^128. An update costs only as much as its change, and the order of rows does not matter.
 """

@@ -1,6 +1,6 @@
 """Writes rows without side effects.
 
-Rollbacks restore rows without triggers and cascades (SPEC H); imports can run without stored triggers (SPEC M37).
+Rollbacks restore rows without triggers and cascades (SPEC H); imports can run without stored triggers.
 """
 
 from __future__ import annotations

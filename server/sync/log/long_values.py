@@ -1,4 +1,4 @@
-"""Stores the long values of shared texts as pieces that log entries share (SPEC Y740). No I/O.
+"""Stores the long values of shared texts as pieces that log entries share (SPEC Y7). No I/O.
 
 Each compaction commits the old and the new version of a string and of a Yjs update, which are nearly the same. They are
 cut out of the commit and split at places that depend only on the nearby content. An entry contains the pieces that the

@@ -57,7 +57,7 @@ SET_CLIENT = (
 )
 ADD_CONTRACT = "INSERT OR IGNORE INTO contracts(hash, version, document) VALUES(?,?,?)"
 ADD_PIECE = "INSERT OR IGNORE INTO pieces(hash, reference) VALUES(?,?)"
-#: Deletes outcomes older than 30 days, but keeps the last 1,000 of each client (SPEC M24).
+#: Deletes outcomes older than 30 days, but keeps the last 1,000 of each client (SPEC M5).
 DELETE_OLD_OUTCOMES = """
 DELETE FROM outcomes WHERE at<?1 AND counter<=
   (SELECT counter FROM clients WHERE clients.client=outcomes.client)-1000

@@ -1,4 +1,4 @@
-"""Checks that changes can be stored in a commit: finite numbers and a limited size (SPEC M25, M35)."""
+"""Checks that changes can be stored in a commit: finite numbers and a limited size (SPEC M11, M15)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Edit rights of readers: what a user with the role `reader` may still change (SPEC P15, P16).
+"""Edit rights of readers: what a user with the role `reader` may still change (SPEC P6, P7).
 
     comment            rows of this table, and of the lists in them
     wall.status        one property and everything below it, but no inserts or deletes

@@ -1,4 +1,4 @@
-"""Mutation ids: a mutation has one effect and one answer, however often it is sent (SPEC M18 to M24)."""
+"""Mutation ids: a mutation has one effect and one answer, however often it is sent (SPEC M3, M4, M5, M6)."""
 
 from __future__ import annotations
 

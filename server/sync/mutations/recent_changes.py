@@ -1,4 +1,4 @@
-"""Remembers when rows last changed, for `since` preconditions (SPEC M9)."""
+"""Remembers when rows last changed, for `since` preconditions (SPEC M10)."""
 
 from __future__ import annotations
 

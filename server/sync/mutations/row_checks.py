@@ -28,7 +28,7 @@ MAX_DEPTH = 10_000
 
 
 class TreeCheck:
-    """Finds cycles in tables whose rows refer to a parent row in the same table (SPEC M12). Follows parents from
+    """Finds cycles in tables whose rows refer to a parent row in the same table (SPEC M13). Follows parents from
     touched rows to their roots, and visits each row only once."""
 
     def __init__(self, connection: apsw.Connection, table: str, key: str, parent: str) -> None:

@@ -32,7 +32,7 @@ class RowOperations:
         """Run an edit. `collect_changes` is called after each statement. Returns the skipped rows; raises Rejected.
 
         Operations that conflict only with each other (two rows that swap a unique value) are retried after the others.
-        Cycles are broken with a temporary NULL (SPEC M10). So are long chains, whose retries would take
+        Cycles are broken with a temporary NULL (SPEC M12). So are long chains, whose retries would take
         quadratic time.
         """
         for expectation in edit.expect:

@@ -1,4 +1,4 @@
-"""Server functions: Python code of the application that runs as one mutation (SPEC M17, M220 to M222).
+"""Server functions: Python code of the application that runs as one mutation (SPEC M16, M17).
 
 Each call runs on its own thread, so that the project can continue after a timeout.
 """

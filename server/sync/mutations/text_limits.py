@@ -1,4 +1,4 @@
-"""Limits the updates of a shared text, so that the server can always compact what it has accepted (SPEC Y621)."""
+"""Limits the updates of a shared text, so that the server can always compact what it has accepted (SPEC M15)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The websocket messages (SPEC W).
+"""The websocket messages (docs/protocol.md).
 
 Pushes are decoded by `wire_format.decode_push`; messages with commits are built by `changefeed`.
 """

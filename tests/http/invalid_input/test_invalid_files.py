@@ -82,7 +82,7 @@ def http(target: Target) -> Iterator[httpx.Client]:
 @pytest.mark.parametrize("case", CASES)
 def test_a_malicious_file_is_reduced_to_plain_rows_or_rejected(
     target: Target, http: httpx.Client, tmp_path: Path, case: str
-) -> None:  # J1, J7
+) -> None:  # J1, J3
     sql, change, why = CASES[case]
     content = bytearray(create_database(tmp_path / "bad.db", sql).read_bytes())
     change(content)
@@ -97,7 +97,7 @@ def test_a_malicious_file_is_reduced_to_plain_rows_or_rejected(
     assert target.neighbour_is_undisturbed()
 
 
-def test_rejected_files_leave_no_project_and_no_sqlite_file(target: Target) -> None:  # J7
+def test_rejected_files_leave_no_project_and_no_sqlite_file(target: Target) -> None:  # J3
     listed = target.server.request("GET", "/v1/projects")[1]["projects"]
     folders = {path.name for path in (target.server.data / "projects").iterdir()}
     assert folders == {project["id"] for project in listed}
@@ -105,7 +105,7 @@ def test_rejected_files_leave_no_project_and_no_sqlite_file(target: Target) -> N
     assert imports and not [name for name in imports if name.endswith(("-wal", "-shm", "-journal"))]
 
 
-def test_a_sparse_file_of_two_gigabytes_is_rejected_quickly(tmp_path: Path) -> None:  # J7
+def test_a_sparse_file_of_two_gigabytes_is_rejected_quickly(tmp_path: Path) -> None:  # J3
     path = create_database(tmp_path / "sparse.db", PLAIN)
     with path.open("r+b") as file:
         file.truncate(2 << 30)
@@ -135,7 +135,7 @@ def with_tables(path: Path, count: int) -> Path:
 
 
 @pytest.mark.parametrize("count", [11_000, pytest.param(100_000, marks=pytest.mark.long)])
-def test_too_many_tables_are_rejected(tmp_path: Path, count: int) -> None:  # J7
+def test_too_many_tables_are_rejected(tmp_path: Path, count: int) -> None:  # J3
     with pytest.raises(FileRejected, match=f"{count:,} tables, more than 10,000"):
         infer(with_tables(tmp_path / "many.db", count))
     assert len(infer(with_tables(tmp_path / "some.db", 20)).rows) == 20

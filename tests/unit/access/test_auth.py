@@ -124,7 +124,7 @@ def test_a_key_set_is_fetched_once_however_many_unknown_kids_come(
 
 def test_a_withdrawn_key_is_trusted_for_minutes_and_without_the_key_set_for_an_hour(
     tmp_path: Path, rsa: RSAPrivateKey, monkeypatch: pytest.MonkeyPatch
-) -> None:  # P14
+) -> None:  # P10
     now = time.monotonic()
     monkeypatch.setattr("sharelite.access.tokens.time.monotonic", lambda: now)
     keys = tmp_path / "login.json"
@@ -166,7 +166,7 @@ def test_a_withdrawn_key_is_trusted_for_minutes_and_without_the_key_set_for_an_h
         ("exp beyond all numbers", {"exp": float("inf")}),
     ],
 )
-def test_a_token_with_wrong_claims_is_rejected(tmp_path: Path, what: str, claims: dict[str, Any]) -> None:  # P2
+def test_a_token_with_wrong_claims_is_rejected(tmp_path: Path, what: str, claims: dict[str, Any]) -> None:  # P1
     with pytest.raises(Unauthenticated, match="^a valid token is required$"):
         identify(keyring(tmp_path), signed(claims))
 
@@ -207,7 +207,7 @@ def forged(rsa: RSAPrivateKey) -> dict[str, str]:
     }
 
 
-def test_every_forged_token_gets_the_same_error(tmp_path: Path, rsa: RSAPrivateKey) -> None:  # P2
+def test_every_forged_token_gets_the_same_error(tmp_path: Path, rsa: RSAPrivateKey) -> None:  # P1
     (tmp_path / "login.json").write_text(json.dumps(jwks(rsa)))
     ring = keyring(tmp_path, HS256, {"alg": "RS256", "jwks": "login.json"})
     assert identify(ring, signed({})).user == "ada"
@@ -222,7 +222,7 @@ def test_every_forged_token_gets_the_same_error(tmp_path: Path, rsa: RSAPrivateK
     assert (accepted, answers) == ([], {"a valid token is required"})
 
 
-def test_a_secret_is_never_used_to_check_a_token_of_an_asymmetric_key(tmp_path: Path, rsa: RSAPrivateKey) -> None:  # P2
+def test_a_secret_is_never_used_to_check_a_token_of_an_asymmetric_key(tmp_path: Path, rsa: RSAPrivateKey) -> None:  # P1
     public = rsa.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
     (tmp_path / "login.json").write_text(json.dumps(jwks(rsa)))
     ring = keyring(tmp_path, {"alg": "RS256", "jwks": "login.json"})
@@ -233,25 +233,25 @@ def test_a_secret_is_never_used_to_check_a_token_of_an_asymmetric_key(tmp_path: 
         identify(ring, f"{head}.{mac}")
 
 
-def test_clocks_can_differ_by_30_seconds(tmp_path: Path) -> None:  # P2
+def test_clocks_can_differ_by_30_seconds(tmp_path: Path) -> None:  # P1
     ring = keyring(tmp_path)
     now = int(time.time())
     assert identify(ring, signed({"exp": now - 20, "nbf": now + 20, "iat": now + 20})).user == "ada"
 
 
-def test_an_audience_in_the_key_file_is_required(tmp_path: Path) -> None:  # P2
+def test_an_audience_in_the_key_file_is_required(tmp_path: Path) -> None:  # P1
     ring = keyring(tmp_path, audience="sharelite")
     assert identify(ring, signed({"aud": "sharelite"})).user == "ada"
     with pytest.raises(Unauthenticated):
         identify(ring, signed({}))
 
 
-def test_a_token_can_name_one_project_and_role(tmp_path: Path) -> None:  # P3
+def test_a_token_can_name_one_project_and_role(tmp_path: Path) -> None:  # P2
     ada = identify(keyring(tmp_path), signed({"projects": None, "project": "plan", "role": "owner"}))
     assert (ada.role("plan"), ada.role("plans"), ada.role_everywhere()) == ("owner", None, None)
 
 
-def test_a_token_can_grant_partial_edit_rights(tmp_path: Path) -> None:  # P15
+def test_a_token_can_grant_partial_edit_rights(tmp_path: Path) -> None:  # P6
     claims = {"projects": {"a": "editor"}, "edits": {"plan-*": ["wall", "comment@author"], "plan-b": ["seat", "wall"]}}
     eva = identify(keyring(tmp_path), signed(claims))
     assert [eva.role(name) for name in ("a", "plan-a", "other")] == ["editor", "reader", None]
@@ -266,12 +266,12 @@ def test_a_token_can_grant_partial_edit_rights(tmp_path: Path) -> None:  # P15
     [["wall"], {"p": "wall"}, {"p": [3]}, {"p": [""]}, {"p": None}, {"p": ["wall@"]}, {"p": ["\ud800"]}],
     ids=repr,
 )
-def test_a_token_with_invalid_edit_rights_is_rejected(tmp_path: Path, edits: Any) -> None:  # P2, P15
+def test_a_token_with_invalid_edit_rights_is_rejected(tmp_path: Path, edits: Any) -> None:  # P1, P6
     with pytest.raises(Unauthenticated):
         identify(keyring(tmp_path), signed({"edits": edits}))
 
 
-def test_the_strongest_matching_role_wins(tmp_path: Path) -> None:  # P3
+def test_the_strongest_matching_role_wins(tmp_path: Path) -> None:  # P2
     ada = identify(keyring(tmp_path), signed({"projects": {"*": "reader", "team-*": "editor", "team-x": "owner"}}))
     assert [ada.role(name) for name in ("other", "team-a", "team-x")] == ["reader", "editor", "owner"]
     assert ada.role_everywhere() == "reader"
@@ -286,7 +286,7 @@ def test_the_strongest_matching_role_wins(tmp_path: Path) -> None:  # P3
         ("[a]", "a", False), ("?", "a", False), ("[a]", "[a]", True), ("a.c", "abc", False),
     ],
 )  # fmt: skip
-def test_only_the_star_is_a_wildcard(pattern: str, name: str, fits: bool) -> None:  # P3
+def test_only_the_star_is_a_wildcard(pattern: str, name: str, fits: bool) -> None:  # P2
     assert matches(pattern, name) is fits
 
 
@@ -294,13 +294,13 @@ def test_only_the_star_is_a_wildcard(pattern: str, name: str, fits: bool) -> Non
     ("grant", "role"),
     [("a*", None), ("*0", None), ("*a0*", None), ("a0" * 16, "owner"), ("pl*", "owner"), ("*", "owner")],
 )
-def test_patterns_match_names_and_ids_must_match_exactly(grant: str, role: str | None) -> None:  # P230
+def test_patterns_match_names_and_ids_must_match_exactly(grant: str, role: str | None) -> None:  # P2
     eva = Identity("eva", ((grant, "owner"),), None, ((grant, ("wall",)),))
     assert eva.role("plan", "a0" * 16) == role
     assert bool(eva.may_edit("plan", "a0" * 16)) is (role is not None)
 
 
-def test_a_pattern_with_many_stars_is_fast() -> None:  # P3
+def test_a_pattern_with_many_stars_is_fast() -> None:  # P2
     assert not matches("*a" * 100 + "*b", "a" * 10_000)
 
 
@@ -345,7 +345,7 @@ def test_concurrent_requests_share_one_key_set_download(
 
 def test_a_key_set_is_fetched_even_if_the_client_that_caused_it_disconnects(
     tmp_path: Path, rsa: RSAPrivateKey, login: tuple[str, list[str]]
-) -> None:  # P14
+) -> None:  # P10
     ring = keyring(tmp_path, {"alg": "RS256", "jwks": login[0]})
 
     async def scenario() -> Identity:
@@ -360,7 +360,7 @@ def test_a_key_set_is_fetched_even_if_the_client_that_caused_it_disconnects(
 
 def test_a_known_key_does_not_wait_for_a_slow_identity_provider(
     tmp_path: Path, rsa: RSAPrivateKey, login: tuple[str, list[str]], monkeypatch: pytest.MonkeyPatch
-) -> None:  # P14
+) -> None:  # P10
     monkeypatch.setattr(tokens, "LIFETIME_SECONDS", 0)
     monkeypatch.setattr(tokens, "REFRESH_SECONDS", 0)
     ring = keyring(tmp_path, {"alg": "RS256", "jwks": login[0]})

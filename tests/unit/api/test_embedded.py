@@ -1,4 +1,4 @@
-"""The in-process interface for the application that embeds a server: feed and mutations without a socket (SPEC Q20)."""
+"""The in-process interface for the application that embeds a server: feed and mutations without a socket (SPEC W14)."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def run(data: Path, scenario: Callable[[Sharelite], Awaitable[None]]) -> None:
     asyncio.run(main())
 
 
-def test_an_application_runs_sql(tmp_path: Path) -> None:  # Q20
+def test_an_application_runs_sql(tmp_path: Path) -> None:  # W14
     async def scenario(app: Sharelite) -> None:
         version, (inserted,) = await app.sql("plan a", Statement(INSERT, many=(("a",), ("b",))), user="job", tag="t")
         assert (version, inserted.affected) == (2, 2)
@@ -41,7 +41,7 @@ def test_an_application_runs_sql(tmp_path: Path) -> None:  # Q20
     run(tmp_path, scenario)
 
 
-def test_an_application_can_follow_and_change_a_project(tmp_path: Path) -> None:  # Q20
+def test_an_application_can_follow_and_change_a_project(tmp_path: Path) -> None:  # W14
     async def scenario(app: Sharelite) -> None:
         seen = []
         feed = app.feed("Plan A", after=0)
@@ -57,7 +57,7 @@ def test_an_application_can_follow_and_change_a_project(tmp_path: Path) -> None:
     run(tmp_path, scenario)
 
 
-def test_a_feed_without_a_version_starts_now(tmp_path: Path) -> None:  # Q20
+def test_a_feed_without_a_version_starts_now(tmp_path: Path) -> None:  # W14
     async def scenario(app: Sharelite) -> None:
         feed = app.feed("Plan A")
         pending = asyncio.ensure_future(anext(feed))
@@ -69,7 +69,7 @@ def test_a_feed_without_a_version_starts_now(tmp_path: Path) -> None:  # Q20
     run(tmp_path, scenario)
 
 
-def test_a_feed_reports_why_it_ended(tmp_path: Path) -> None:  # Q20
+def test_a_feed_reports_why_it_ended(tmp_path: Path) -> None:  # W14
     async def scenario(app: Sharelite) -> None:
         with pytest.raises(CursorGone):
             await anext(app.feed("Plan A", after=9))

@@ -55,14 +55,14 @@ async def expect(error: type[Exception], access: ProjectAccess, actions: list[Ac
             await action(access)
 
 
-def test_a_reader_who_has_found_a_project_cannot_change_it(tmp_path: Path) -> None:  # P6
+def test_a_reader_who_has_found_a_project_cannot_change_it(tmp_path: Path) -> None:  # P3
     async def scenario(app: Sharelite) -> None:
         await expect(Forbidden, await find(app, Identity("eve", (("Plan *", "reader"),))), WRITES)
 
     run(tmp_path, scenario)
 
 
-def test_each_action_needs_the_rights_of_its_moment(tmp_path: Path) -> None:  # P360
+def test_each_action_needs_the_rights_of_its_moment(tmp_path: Path) -> None:  # P9
     async def scenario(app: Sharelite) -> None:
         access = await find(app, Identity("eve", (("Plan *", "owner"),)))
         await access.services.catalog.rename(access.id, "Secret", "ann")
@@ -71,7 +71,7 @@ def test_each_action_needs_the_rights_of_its_moment(tmp_path: Path) -> None:  # 
     run(tmp_path, scenario)
 
 
-def test_a_signed_url_allows_nothing_but_its_snapshot(tmp_path: Path) -> None:  # P6
+def test_a_signed_url_allows_nothing_but_its_snapshot(tmp_path: Path) -> None:  # P3
     async def scenario(app: Sharelite) -> None:
         access = await find(app, Identity("eve", (("Plan *", "owner"),)))
         await expect(Forbidden, SignedAccess(access.services, access.record, 2**40), READS + WRITES)

@@ -57,7 +57,7 @@ def group(seq: int, base: int, count: int, text: str = "{}") -> LogEntry:
     return LogEntry(seq, base, 1000 * seq, tuple(commits), tuple(answers))
 
 
-def test_a_version_within_a_group_commit_can_be_reached() -> None:  # A7
+def test_a_version_within_a_group_commit_can_be_reached() -> None:  # A3
     log = rows(group(1, 0, 1), group(2, 1, 4), group(3, 5, 1))
     *_, last = records_up_to(log, RestorePoint(version=3))
     cut = decode(last.body)
@@ -66,14 +66,14 @@ def test_a_version_within_a_group_commit_can_be_reached() -> None:  # A7
     assert [each.version for each in records_up_to(log, RestorePoint(at=2500))] == [1, 5]
 
 
-def test_segments_do_not_split_an_entry() -> None:  # A7
+def test_segments_do_not_split_an_entry() -> None:  # A3
     log = rows(group(1, 0, 1), group(2, 1, 3, "x" * PART_BYTES))
     assert [each.seq for each in records_up_to(log[:-1], RestorePoint())] == [1]
     parts = list(records_up_to(log, RestorePoint(version=3)))[1:]
     assert decode(join([part.body for part in parts])).version == 3
 
 
-def test_damaged_entries_are_rejected() -> None:  # A6
+def test_damaged_entries_are_rejected() -> None:  # A3
     log = rows(group(1, 0, 1), group(2, 1, 1))
     segment = LogSegment("s", 1, 2, 2, log[-1].digest.hex(), 0)
     assert list(unpack(pack(log), segment, digests.START)) == log
@@ -83,7 +83,7 @@ def test_damaged_entries_are_rejected() -> None:  # A6
             list(unpack(content, segment, digests.START))
 
 
-def test_a_long_log_has_few_segments() -> None:  # A2
+def test_a_long_log_has_few_segments() -> None:  # A1
     log: list[LogSegment] = []
     written = 0
     for number in range(10_000):
@@ -94,7 +94,7 @@ def test_a_long_log_has_few_segments() -> None:  # A2
     assert len(log) < 20 and written < 10 * 10_000 * 1000
 
 
-def test_older_snapshots_are_thinned_out() -> None:  # A9
+def test_older_snapshots_are_thinned_out() -> None:  # A8
     snapshots = [StoredSnapshot(f"i{age}", 0, 0, NOW - age * HOUR // 4, 0, "") for age in reversed(range(4 * 24 * 40))]
     gone = {snapshot.name for snapshot in expired_snapshots(snapshots, BackupPolicy(), NOW)}
     left = [snapshot for snapshot in snapshots if snapshot.name not in gone]
@@ -124,7 +124,7 @@ def kept(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Path, str, 
     yield folder / "kept", project, there
 
 
-def test_unreferenced_objects_are_deleted_after_a_day(kept: tuple[Path, str, BackupIndex]) -> None:  # A10
+def test_unreferenced_objects_are_deleted_after_a_day(kept: tuple[Path, str, BackupIndex]) -> None:  # A7
     folder, _, _ = kept
     backup = open_backup(str(folder))
     policy = BackupPolicy(sweep_seconds=0.0)
@@ -144,7 +144,7 @@ def test_unreferenced_objects_are_deleted_after_a_day(kept: tuple[Path, str, Bac
 
 def test_verifying_a_backup_reports_versions_with_missing_objects(
     kept: tuple[Path, str, BackupIndex],
-) -> None:  # A13
+) -> None:  # A9
     folder, _, there = kept
     done = CliRunner().invoke(sharelite, ["backup", "verify", str(folder)])
     assert (done.exit_code, "2 of 2 projects can be restored" in done.stderr) == (0, True), done.output
@@ -156,7 +156,7 @@ def test_verifying_a_backup_reports_versions_with_missing_objects(
     assert done.exit_code == 1 and f"versions 1 to {there.log[0].version} and later ones cannot" in done.stdout
 
 
-def test_a_backup_check_runs_step_by_step(tmp_path: Path) -> None:  # A12
+def test_a_backup_check_runs_step_by_step(tmp_path: Path) -> None:
     done = CliRunner().invoke(sharelite, ["backup", "check", str(tmp_path / "kept")])
     assert (done.exit_code, done.output.count(": yes")) == (0, 5)
     (tmp_path / "file").write_bytes(b"")
@@ -164,12 +164,12 @@ def test_a_backup_check_runs_step_by_step(tmp_path: Path) -> None:  # A12
     assert done.exit_code == 1 and "write: no: " in done.output and "check the disk" in done.output
 
 
-def test_backups_can_be_listed(kept: tuple[Path, str, BackupIndex]) -> None:  # A13
+def test_backups_can_be_listed(kept: tuple[Path, str, BackupIndex]) -> None:  # A9
     done = CliRunner().invoke(sharelite, ["backup", "status", str(kept[0])])
     assert done.exit_code == 0 and "Plan" in done.output and "catalog" in done.output and kept[1] in done.output
 
 
-def test_a_deleted_project_is_kept_for_days_by_the_clock_of_the_storage(tmp_path: Path) -> None:  # A10
+def test_a_deleted_project_is_kept_for_days_by_the_clock_of_the_storage(tmp_path: Path) -> None:  # A8
     backup = FolderStore(tmp_path)
     name = index_key("a")
     policy = BackupPolicy(grace_seconds=0.0)
@@ -189,7 +189,7 @@ class ConcurrentlyWrittenStore(FolderStore):
         yield from found
 
 
-def test_a_chunk_reused_during_garbage_collection_is_kept(tmp_path: Path) -> None:  # A10
+def test_a_chunk_reused_during_garbage_collection_is_kept(tmp_path: Path) -> None:  # A7
     backup = ConcurrentlyWrittenStore(tmp_path)
     name = chunk_key("ab" * 32)
     backup.put(name, b"of a snapshot that went long ago, and of the one that goes up now")

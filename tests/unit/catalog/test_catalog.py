@@ -1,4 +1,4 @@
-"""Projects and contracts by name, on real files, across restarts (SPEC L11, C53)."""
+"""Projects and contracts by name, on real files, across restarts (SPEC L11, L13, C7)."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ async def use(catalog: Catalog, project: str) -> int:
         return opened.version
 
 
-def test_a_project_survives_a_restart(tmp_path: Path) -> None:  # L11
+def test_a_project_survives_a_restart(tmp_path: Path) -> None:
     async def first(catalog: Catalog) -> str:
         await catalog.contracts.put("scene", SCENE, "ann")
         record = await catalog.create("Rome", "scene", "ann")
@@ -65,7 +65,7 @@ def test_a_project_survives_a_restart(tmp_path: Path) -> None:  # L11
     assert run(tmp_path, second) == (name, 2, "scene")
 
 
-def test_names_are_compared_without_case_and_width(tmp_path: Path) -> None:  # L11
+def test_names_are_compared_without_case_and_width(tmp_path: Path) -> None:  # L13
     async def scenario(catalog: Catalog) -> None:
         await catalog.create("Rome", SCENE, "ann")
         for twin in ("rome", "ROME", "Ｒｏｍｅ"):
@@ -75,7 +75,7 @@ def test_names_are_compared_without_case_and_width(tmp_path: Path) -> None:  # L
     run(tmp_path, scenario)
 
 
-def test_a_renamed_project_keeps_its_id_and_a_deleted_one_leaves_no_files(tmp_path: Path) -> None:  # L11
+def test_a_renamed_project_keeps_its_id_and_a_deleted_one_leaves_no_files(tmp_path: Path) -> None:
     async def scenario(catalog: Catalog) -> None:
         record = await catalog.create("Rome", SCENE, "ann")
         assert (await catalog.rename(record.id, "Roma", "ann")).id == record.id
@@ -90,7 +90,7 @@ def test_a_renamed_project_keeps_its_id_and_a_deleted_one_leaves_no_files(tmp_pa
     run(tmp_path, scenario)
 
 
-def test_a_project_made_private_while_it_is_renamed_is_private(tmp_path: Path) -> None:  # L12
+def test_a_project_made_private_while_it_is_renamed_is_private(tmp_path: Path) -> None:
     async def first(catalog: Catalog) -> None:
         rome = (await catalog.create("Rome", SCENE, "ann", public=True)).id
         hidden, _ = await asyncio.gather(catalog.set_public(rome, False, "ann"), catalog.rename(rome, "Roma", "bob"))
@@ -104,7 +104,7 @@ def test_a_project_made_private_while_it_is_renamed_is_private(tmp_path: Path) -
     run(tmp_path, second)
 
 
-def test_renaming_a_project_that_is_being_deleted_fails(tmp_path: Path) -> None:  # L12
+def test_renaming_a_project_that_is_being_deleted_fails(tmp_path: Path) -> None:
     async def scenario(catalog: Catalog) -> None:
         rome = (await catalog.create("Rome", SCENE, "ann")).id
         _, renamed = await asyncio.gather(
@@ -115,7 +115,7 @@ def test_renaming_a_project_that_is_being_deleted_fails(tmp_path: Path) -> None:
     run(tmp_path, scenario)
 
 
-def test_a_change_takes_effect_even_if_its_request_is_cancelled(tmp_path: Path) -> None:  # L12
+def test_a_change_takes_effect_even_if_its_request_is_cancelled(tmp_path: Path) -> None:
     async def scenario(catalog: Catalog) -> None:
         rome = (await catalog.create("Rome", SCENE, "ann", public=True)).id
         changes = [
@@ -198,7 +198,7 @@ def test_a_failed_creation_frees_the_name(tmp_path: Path) -> None:  # L11
     run(tmp_path, second)
 
 
-def test_an_additive_contract_reaches_open_projects_at_once_and_closed_ones_when_opened(tmp_path: Path) -> None:  # C53
+def test_an_additive_contract_reaches_open_projects_at_once_and_closed_ones_when_opened(tmp_path: Path) -> None:  # C7
     extra = {"type": "object", "properties": {"a": {"type": "string"}}}
     wider = {**SCENE, "properties": {**SCENE["properties"], "extra": extra}}
 
@@ -219,7 +219,7 @@ def test_an_additive_contract_reaches_open_projects_at_once_and_closed_ones_when
     run(tmp_path, second)
 
 
-def test_a_destructive_contract_requires_a_migration(tmp_path: Path) -> None:  # C53
+def test_a_destructive_contract_requires_a_migration(tmp_path: Path) -> None:  # C7
     narrower = {**SCENE, "properties": {key: part for key, part in SCENE["properties"].items() if key != "scene"}}
 
     async def scenario(catalog: Catalog) -> None:
@@ -243,14 +243,14 @@ def test_a_destructive_contract_requires_a_migration(tmp_path: Path) -> None:  #
     "name",
     ["", " x", "x ", ".", "..", "a/b", "a\\b", "x" * 300, "a\0b", "a\u202eb", "a\u200bb", "pаypal", "a\nb", "C:|x"],
 )
-def test_misleading_names_are_rejected(name: str) -> None:  # L13
+def test_misleading_names_are_rejected(name: str) -> None:  # L14
     with pytest.raises(Rejected) as caught:
         valid_project_name(name)
     assert caught.value.code == "invalid"
 
 
 @given(st.text(min_size=1, max_size=30))
-def test_a_valid_name_is_its_own_normal_form(name: str) -> None:  # L13
+def test_a_valid_name_is_its_own_normal_form(name: str) -> None:  # L14
     try:
         valid = valid_project_name(name)
     except Rejected:
@@ -259,12 +259,12 @@ def test_a_valid_name_is_its_own_normal_form(name: str) -> None:  # L13
 
 
 @pytest.mark.parametrize("name", ["", "../x", "a..b", "a/b", "-a", "x" * 65, "a b", "é"])
-def test_contract_names_are_file_names(name: str) -> None:  # L13
+def test_contract_names_are_file_names(name: str) -> None:
     with pytest.raises(Rejected):
         valid_contract_name(name)
 
 
-def test_contracts_can_be_listed_while_one_is_created(tmp_path: Path) -> None:  # W14
+def test_contracts_can_be_listed_while_one_is_created(tmp_path: Path) -> None:
     async def scenario(catalog: Catalog) -> None:
         puts = [asyncio.create_task(catalog.contracts.put("scene", SCENE, user)) for user in ("ann", "bob")]
         while not all(put.done() for put in puts):
@@ -275,7 +275,7 @@ def test_contracts_can_be_listed_while_one_is_created(tmp_path: Path) -> None:  
     run(tmp_path, scenario)
 
 
-def test_an_unopenable_project_does_not_stop_a_migration(tmp_path: Path) -> None:  # C53
+def test_an_unopenable_project_does_not_stop_a_migration(tmp_path: Path) -> None:  # C7
     async def created(catalog: Catalog) -> str:
         await catalog.contracts.put("scene", SCENE, "ann")
         await catalog.create("whole", "scene", "ann")
@@ -312,7 +312,7 @@ def test_a_project_that_cannot_be_opened_can_be_deleted(tmp_path: Path) -> None:
     run(tmp_path, scenario)
 
 
-def test_a_project_deleted_while_it_is_replaced_leaves_no_files(tmp_path: Path) -> None:  # A8
+def test_a_project_deleted_while_it_is_replaced_leaves_no_files(tmp_path: Path) -> None:  # A4
     async def scenario(catalog: Catalog) -> None:
         record = await catalog.create("Rome", SCENE, "ann")
         other = await catalog.create("Oslo", SCENE, "ann")
@@ -325,7 +325,7 @@ def test_a_project_deleted_while_it_is_replaced_leaves_no_files(tmp_path: Path) 
     run(tmp_path, scenario)
 
 
-def test_a_closed_project_follows_a_swap_that_ends_with_its_own_contract(tmp_path: Path) -> None:  # C780
+def test_a_closed_project_follows_a_swap_that_ends_with_its_own_contract(tmp_path: Path) -> None:  # C11
     async def values(catalog: Catalog, project: str) -> list[Any]:
         async with catalog.hold(project) as opened:
             return await opened.read(lambda connection: connection.execute("SELECT a, b FROM item").fetchall())

@@ -1,4 +1,4 @@
-"""Projects open on use and close when idle, on real files (SPEC L19 to L24)."""
+"""Projects open on use and close when idle, on real files (SPEC L15)."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ async def wait_until_closed(catalog: Catalog) -> None:
     await until(lambda: not any(catalog.counts().values()))
 
 
-def test_idle_projects_close_and_reopen_with_all_data(tmp_path: Path) -> None:  # L19
+def test_idle_projects_close_and_reopen_with_all_data(tmp_path: Path) -> None:  # L15
     async def scenario(catalog: Catalog) -> None:
         projects = await create_projects(catalog, 3)
         await wait_until_closed(catalog)
@@ -101,7 +101,7 @@ def test_idle_projects_close_and_reopen_with_all_data(tmp_path: Path) -> None:  
     run(tmp_path, scenario, SHORT_IDLE)
 
 
-def test_requests_for_more_projects_than_can_be_open_all_succeed(tmp_path: Path) -> None:  # L20
+def test_requests_for_more_projects_than_can_be_open_all_succeed(tmp_path: Path) -> None:  # L15
     async def one(catalog: Catalog, project: str, client: str, done: list[Outcome]) -> None:
         for n in range(6):
             mutation = Mutation("ann", Edit((upsert("note", client, text=str(n)),)))
@@ -124,7 +124,7 @@ def test_requests_for_more_projects_than_can_be_open_all_succeed(tmp_path: Path)
     run(tmp_path, scenario, LONG_IDLE)
 
 
-def test_a_request_cancelled_while_a_project_opens_releases_it(tmp_path: Path) -> None:  # L19
+def test_a_request_cancelled_while_a_project_opens_releases_it(tmp_path: Path) -> None:  # L15
     async def use(catalog: Catalog, project: str) -> None:
         async with catalog.hold(project):
             await asyncio.Event().wait()
@@ -142,7 +142,7 @@ def test_a_request_cancelled_while_a_project_opens_releases_it(tmp_path: Path) -
     run(tmp_path, scenario, SHORT_IDLE)
 
 
-def test_an_abandoned_read_ends_before_the_files_close(tmp_path: Path) -> None:  # L19
+def test_an_abandoned_read_ends_before_the_files_close(tmp_path: Path) -> None:  # L15
     def slow(connection: apsw.Connection) -> Any:
         return connection.execute(
             "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n LIMIT 300000) SELECT sum(i) FROM n"
@@ -161,7 +161,7 @@ def test_an_abandoned_read_ends_before_the_files_close(tmp_path: Path) -> None: 
     run(tmp_path, scenario, SHORT_IDLE)
 
 
-def test_a_failed_open_leaks_no_file_and_can_be_repaired(tmp_path: Path) -> None:  # L21
+def test_a_failed_open_leaks_no_file_and_can_be_repaired(tmp_path: Path) -> None:  # L15
     async def scenario(catalog: Catalog) -> None:
         (project,) = await create_projects(catalog, 1)
         log = tmp_path / "projects" / project / "log.db"
@@ -186,7 +186,7 @@ def test_a_failed_open_leaks_no_file_and_can_be_repaired(tmp_path: Path) -> None
     run(tmp_path, scenario, SHORT_IDLE)
 
 
-def test_a_project_is_unavailable_while_the_disk_is_full(tmp_path: Path) -> None:  # L8, L18
+def test_a_project_is_unavailable_while_the_disk_is_full(tmp_path: Path) -> None:  # L3, L9
     steps = Steps(fault="full")
 
     async def scenario(catalog: Catalog) -> None:
@@ -204,7 +204,7 @@ def test_a_project_is_unavailable_while_the_disk_is_full(tmp_path: Path) -> None
     run(tmp_path, scenario, SHORT_IDLE, FaultyFiles(steps))
 
 
-def test_a_first_start_on_a_full_disk_reports_it(tmp_path: Path) -> None:  # L8, W25
+def test_a_first_start_on_a_full_disk_reports_it(tmp_path: Path) -> None:  # L3, W16
     async def scenario(catalog: Catalog) -> None: ...
 
     for at in count(1):
@@ -217,7 +217,7 @@ def test_a_first_start_on_a_full_disk_reports_it(tmp_path: Path) -> None:  # L8,
     assert at > 20
 
 
-def test_a_deletion_waits_for_current_users(tmp_path: Path) -> None:  # L23
+def test_a_deletion_waits_for_current_users(tmp_path: Path) -> None:  # L15
     async def scenario(catalog: Catalog) -> None:
         (project,) = await create_projects(catalog, 1)
         async with catalog.hold(project) as opened:
@@ -234,7 +234,7 @@ def test_a_deletion_waits_for_current_users(tmp_path: Path) -> None:  # L23
     run(tmp_path, scenario, LONG_IDLE)
 
 
-def test_a_deletion_waits_only_for_a_limited_time(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # L23
+def test_a_deletion_waits_only_for_a_limited_time(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # L15
     monkeypatch.setattr("sharelite.catalog.project_lifecycle.GRACE_SECONDS", 0.05)
 
     async def scenario(catalog: Catalog) -> None:
@@ -262,7 +262,7 @@ class _RecordingFiles(Files):
         return super()._open(path, read_only=read_only)
 
 
-def test_startup_and_listing_open_no_project(tmp_path: Path) -> None:  # L24
+def test_startup_and_listing_open_no_project(tmp_path: Path) -> None:  # L15
     async def first(catalog: Catalog) -> list[str]:
         projects = await create_projects(catalog, 5)
         for project in projects[:3]:
@@ -281,7 +281,7 @@ def test_startup_and_listing_open_no_project(tmp_path: Path) -> None:  # L24
     assert files.opened == []
 
 
-def test_projects_that_were_open_at_a_crash_are_checked_again(tmp_path: Path) -> None:  # L24
+def test_projects_that_were_open_at_a_crash_are_checked_again(tmp_path: Path) -> None:  # L15
     async def dies(catalog: Catalog) -> str:
         written, silent = await create_projects(catalog, 2)
         async with catalog.hold(written) as opened:
@@ -300,7 +300,7 @@ def test_projects_that_were_open_at_a_crash_are_checked_again(tmp_path: Path) ->
     assert set(files.opened) == {project}
 
 
-def test_the_time_of_the_last_change_survives_a_restart(tmp_path: Path) -> None:  # W10, L24
+def test_the_time_of_the_last_change_survives_a_restart(tmp_path: Path) -> None:  # L15
     async def first(catalog: Catalog) -> list[int]:
         projects = await create_projects(catalog, 3)
         found = []
@@ -326,7 +326,7 @@ def test_the_time_of_the_last_change_survives_a_restart(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("content", [b"", b"no database at all" * 500])
-def test_lost_summaries_of_closed_projects_are_rebuilt(tmp_path: Path, content: bytes) -> None:  # L24
+def test_lost_summaries_of_closed_projects_are_rebuilt(tmp_path: Path, content: bytes) -> None:  # L15
     async def first(catalog: Catalog) -> None:
         await create_projects(catalog, 2)
 
@@ -368,7 +368,7 @@ class _FailingSyncFiles(Files):
 
 
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
-def test_a_failed_sync_neither_loses_nor_repeats_a_mutation(tmp_path: Path) -> None:  # L9, L22
+def test_a_failed_sync_neither_loses_nor_repeats_a_mutation(tmp_path: Path) -> None:  # L4
     disk = _FailingSyncDisk("forgetful")
 
     async def scenario(catalog: Catalog) -> str:
@@ -407,7 +407,7 @@ def texts(connection: apsw.Connection) -> list[Any]:
     return [text for (text,) in connection.execute("SELECT text FROM note ORDER BY id")]
 
 
-def test_a_stopped_catalog_reopens_for_the_next_change(tmp_path: Path) -> None:  # L22
+def test_a_stopped_catalog_reopens_for_the_next_change(tmp_path: Path) -> None:
     disk = _FailingSyncDisk("forgetful-catalog")
 
     async def scenario(catalog: Catalog) -> None:

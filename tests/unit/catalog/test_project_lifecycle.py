@@ -1,4 +1,4 @@
-"""Opening and closing projects: the state machine under random events, compared to a model (SPEC L19 to L24)."""
+"""Opening and closing projects: the state machine under random events, compared to a model (SPEC L15)."""
 
 from __future__ import annotations
 
@@ -217,7 +217,7 @@ class World(RuleBasedStateMachine):
         assert self.retired <= self.gone
 
 
-def test_random_events_match_the_model() -> None:  # L19, L20, L21, L22, L23
+def test_random_events_match_the_model() -> None:  # L15
     run_state_machine_as_test(World)
 
 
@@ -234,7 +234,7 @@ def open_projects(machine: ProjectLifecycles, *names: str, now: float = 0.0) -> 
     machine.take()
 
 
-def test_the_least_recently_used_project_is_closed_first() -> None:  # L20
+def test_the_least_recently_used_project_is_closed_first() -> None:  # L15
     machine = lifecycles()
     open_projects(machine, "a", "b")
     assert machine.use("a", 1.0)
@@ -243,7 +243,7 @@ def test_the_least_recently_used_project_is_closed_first() -> None:  # L20
     assert machine.take() == [CloseProject("b"), OpenProject("c")]
 
 
-def test_projects_in_use_are_not_closed() -> None:  # L20
+def test_projects_in_use_are_not_closed() -> None:  # L15
     machine = lifecycles(busy="a")
     open_projects(machine, "a", "b")
     machine.use("b", 1.0)
@@ -252,7 +252,7 @@ def test_projects_in_use_are_not_closed() -> None:  # L20
     assert machine.take() == [] and machine.state("c") is None
 
 
-def test_a_project_used_while_closing_reopens() -> None:  # L19
+def test_a_project_used_while_closing_reopens() -> None:  # L15
     machine = lifecycles()
     open_projects(machine, "a")
     machine.tick(IDLE - 1)
@@ -267,7 +267,7 @@ def test_a_project_used_while_closing_reopens() -> None:  # L19
     assert machine.take() == [EnterProject("a")]
 
 
-def test_a_failed_open_is_retried_after_a_delay() -> None:  # L21
+def test_a_failed_open_is_retried_after_a_delay() -> None:  # L15
     machine = lifecycles()
     machine.use("a", 0.0)
     machine.failed("a", BROKEN, 0.0)
@@ -277,7 +277,7 @@ def test_a_failed_open_is_retried_after_a_delay() -> None:  # L21
     assert machine.take() == [] and not machine.use("a", 0.5) and machine.take() == [OpenProject("a")]
 
 
-def test_a_stopped_project_reopens_automatically() -> None:  # L22
+def test_a_stopped_project_reopens_automatically() -> None:
     machine = lifecycles()
     open_projects(machine, "a")
     machine.use("a", 1.0)
@@ -293,7 +293,7 @@ def test_a_stopped_project_reopens_automatically() -> None:  # L22
     assert machine.failed_projects() == {}
 
 
-def test_a_stuck_user_delays_the_reopening_only_for_seconds() -> None:  # L22
+def test_a_stuck_user_delays_the_reopening_only_for_seconds() -> None:
     machine = lifecycles()
     open_projects(machine, "a")
     machine.use("a", 0.0)
@@ -310,7 +310,7 @@ def test_a_stuck_user_delays_the_reopening_only_for_seconds() -> None:  # L22
     assert machine.take() == [], "the later holder still has the project"
 
 
-def test_idle_projects_are_closed_a_few_at_a_time() -> None:  # L19
+def test_idle_projects_are_closed_a_few_at_a_time() -> None:  # L15
     machine = lifecycles(most=10)
     open_projects(machine, *"abcde")
     machine.tick(IDLE)
@@ -319,7 +319,7 @@ def test_idle_projects_are_closed_a_few_at_a_time() -> None:  # L19
     assert machine.take() == [CloseProject("abcde"[MAX_CLOSING])]
 
 
-def test_a_deleted_project_disappears_after_its_last_use() -> None:  # L23
+def test_a_deleted_project_disappears_after_its_last_use() -> None:  # L15
     machine = lifecycles()
     open_projects(machine, "a")
     machine.use("a", 0.0)

@@ -39,17 +39,17 @@ def error_of(*arguments: str) -> str:
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_the_help_of_every_command_has_examples(command: str) -> None:  # W25
+def test_the_help_of_every_command_has_examples(command: str) -> None:
     result = run(command, "--help")
     assert result.exit_code == 0 and "Examples:" in result.output and f"sharelite {command}" in result.output
 
 
-def test_help_names_every_command() -> None:  # W25
+def test_help_names_every_command() -> None:
     result = run("--help").output
     assert [command for command in COMMANDS if f"  {command} " not in result] == []
 
 
-def test_a_server_starts_at_its_printed_url_and_stops_cleanly(tmp_path: Path) -> None:  # W25
+def test_a_server_starts_at_its_printed_url_and_stops_cleanly(tmp_path: Path) -> None:
     with RunningServer(tmp_path / "data") as server:
         assert f"at {server.url}" in server.log.read_text()
         assert server.process
@@ -62,26 +62,26 @@ def test_a_server_starts_at_its_printed_url_and_stops_cleanly(tmp_path: Path) ->
     assert [line["path"] for line in lines if line["message"] == "request"] == []
 
 
-def test_a_used_port_is_reported(tmp_path: Path) -> None:  # W25
+def test_a_used_port_is_reported(tmp_path: Path) -> None:  # W16
     with socket.create_server(("127.0.0.1", 0)) as taken:
         message = error_of("serve", str(tmp_path), "--port", str(taken.getsockname()[1]))
     assert "Address already in use" in message and "--port" in message
 
 
-def test_one_of_two_servers_on_a_port_reports_that_it_is_used() -> None:  # W25
+def test_one_of_two_servers_on_a_port_reports_that_it_is_used() -> None:  # W16
     with bind_socket("127.0.0.1", 0) as one, bind_socket("127.0.0.1", one.getsockname()[1]) as other:
         start_listening(one)
         with pytest.raises(CommandFailed, match="Address already in use; choose another --port"):
             start_listening(other)
 
 
-def test_a_data_directory_in_use_is_reported_with_its_process(tmp_path: Path) -> None:  # W22
+def test_a_data_directory_in_use_is_reported_with_its_process(tmp_path: Path) -> None:  # L16
     with RunningServer(tmp_path / "data") as server:
         message = error_of("serve", str(tmp_path / "data"), "--port", "0")
     assert f"is in use by another server (process {server.pid})" in message
 
 
-def test_an_impossible_data_directory_is_reported(tmp_path: Path) -> None:  # W25
+def test_an_impossible_data_directory_is_reported(tmp_path: Path) -> None:  # W16
     (tmp_path / "file").write_text("")
     assert "Not a directory" in error_of("serve", str(tmp_path / "file" / "data"), "--port", "0")
 
@@ -90,7 +90,7 @@ def test_an_impossible_data_directory_is_reported(tmp_path: Path) -> None:  # W2
 UNPRIVILEGED = ["setpriv", "--bounding-set", "-dac_override"] if os.geteuid() == 0 else []
 
 
-def test_unwritable_files_are_named(tmp_path: Path) -> None:  # L18, W25
+def test_unwritable_files_are_named(tmp_path: Path) -> None:  # L9, W16
     data = tmp_path / "data"
     with RunningServer(data) as server:
         project = server.create("plan", NOTES)
@@ -112,11 +112,11 @@ def test_unwritable_files_are_named(tmp_path: Path) -> None:  # L18, W25
     assert f"{data}: catalog/data.db is not writable" in done.stderr
 
 
-def test_without_keys_the_server_listens_on_loopback_only(tmp_path: Path) -> None:  # P11
+def test_without_keys_the_server_listens_on_loopback_only(tmp_path: Path) -> None:  # P14
     assert "requires --keys" in error_of("serve", str(tmp_path), "--host", "0.0.0.0", "--port", "0")
 
 
-def test_an_invalid_key_file_is_reported(tmp_path: Path) -> None:  # W25
+def test_an_invalid_key_file_is_reported(tmp_path: Path) -> None:  # W16
     (tmp_path / "keys.json").write_text('{"keys": [{"kid": "k", "alg": "HS256", "secret": "c2hvcnQ"}]}')
     message = error_of("serve", str(tmp_path / "data"), "--keys", str(tmp_path / "keys.json"), "--port", "0")
     assert "32 bytes" in message and "c2hvcnQ" not in message
@@ -125,7 +125,7 @@ def test_an_invalid_key_file_is_reported(tmp_path: Path) -> None:  # W25
     assert "keys.json: not valid JSON" in message and "sharelite token --help" in message
 
 
-def test_an_invalid_contract_is_reported_with_file_and_pointer(tmp_path: Path) -> None:  # W21
+def test_an_invalid_contract_is_reported_with_file_and_pointer(tmp_path: Path) -> None:  # C7
     (tmp_path / "bad.schema.json").write_text('{"type": "object", "properties": {"_t": {"type": "array"}}}')
     message = error_of("serve", str(tmp_path / "data"), "--contracts", str(tmp_path), "--port", "0")
     assert "bad.schema.json" in message and "/properties/_t" in message
@@ -147,7 +147,7 @@ def test_a_token_from_the_command_line_is_accepted(tmp_path: Path) -> None:  # P
     assert token.split(".")[1] not in server.log.read_text()
 
 
-def test_a_token_can_grant_partial_edit_rights(tmp_path: Path) -> None:  # P15
+def test_a_token_can_grant_partial_edit_rights(tmp_path: Path) -> None:  # P6
     rights = ("token", "--key", str(tmp_path / "keys.json"), "--create", "--user", "eva", "--project", "plan")
     created = run(*rights, "--edits", "wall.status", "--edits", "comment@author")
     claims = jwt.decode(created.stdout.strip(), options={"verify_signature": False})
@@ -157,17 +157,17 @@ def test_a_token_can_grant_partial_edit_rights(tmp_path: Path) -> None:  # P15
 
 
 @pytest.mark.parametrize("expires", ["0m", "5", "1y", "-1h", "1.5h"])
-def test_an_invalid_duration_is_reported(tmp_path: Path, expires: str) -> None:  # W25
+def test_an_invalid_duration_is_reported(tmp_path: Path, expires: str) -> None:  # W16
     result = run("token", "--key", str(tmp_path / "k.json"), "--create", "--user", "a", "--expires", expires)
     assert result.exit_code == 2 and "like 30m, 8h or 7d" in result.output
 
 
-def test_a_missing_key_file_is_reported(tmp_path: Path) -> None:  # W25
+def test_a_missing_key_file_is_reported(tmp_path: Path) -> None:  # W16
     failed = run("token", "--key", str(tmp_path / "k.json"), "--user", "a")
     assert isinstance(failed.exception, ShareliteError) and "--create" in str(failed.exception)
 
 
-def test_projects_are_created_listed_renamed_and_deleted(tmp_path: Path) -> None:  # W25
+def test_projects_are_created_listed_renamed_and_deleted(tmp_path: Path) -> None:  # W16
     (tmp_path / "notes.json").write_text(json.dumps(NOTES))
     with ServerThread(tmp_path / "data") as server:
         at = ("projects", "--url", server.url)
@@ -186,27 +186,27 @@ def test_projects_are_created_listed_renamed_and_deleted(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("terminal", [{}, {"FORCE_COLOR": "1", "COLUMNS": "80"}], ids=["piped", "terminal"])
-def test_long_names_do_not_truncate_ids(tmp_path: Path, terminal: dict[str, str]) -> None:  # W25
+def test_long_names_do_not_truncate_ids(tmp_path: Path, terminal: dict[str, str]) -> None:
     with ServerThread(tmp_path / "data") as server:
         id = server.project("a name " * 12 + "that is long")
         listed = run("projects", "--url", server.url, "list", **terminal).stdout
         assert id in listed and (terminal or len(listed.splitlines()) == 2)
 
 
-def test_an_unreachable_server_is_reported() -> None:  # W25
+def test_an_unreachable_server_is_reported() -> None:  # W16
     failed = run("projects", "--url", f"http://127.0.0.1:{free_port()}", "list")
     assert "is the server running?" in str(failed.exception)
 
 
 @pytest.mark.parametrize("url", ["nonsense", "127.0.0.1:8080", "http://[::1", "ftp://host"])
-def test_an_invalid_url_is_reported(url: str) -> None:  # W25
+def test_an_invalid_url_is_reported(url: str) -> None:  # W16
     failed = run("projects", "list", "--url", url)
     assert isinstance(failed.exception, ShareliteError) and f"--url {url}: not a server address" in str(
         failed.exception
     )
 
 
-def test_the_url_option_can_follow_the_subcommand(tmp_path: Path) -> None:  # W25
+def test_the_url_option_can_follow_the_subcommand(tmp_path: Path) -> None:
     unreachable = ("projects", "--url", f"http://127.0.0.1:{free_port()}", "--token", "t")
     with ServerThread(tmp_path / "data") as server:
         created = run(*unreachable, "create", "shop", "--url", server.url, "--token", "u")
@@ -214,7 +214,7 @@ def test_the_url_option_can_follow_the_subcommand(tmp_path: Path) -> None:  # W2
         assert "shop" in run("projects", "list", "--server", server.url).stdout
 
 
-def test_a_project_without_a_contract_accepts_create_table(tmp_path: Path) -> None:  # W25, Q17
+def test_a_project_without_a_contract_accepts_create_table(tmp_path: Path) -> None:  # Q13
     with ServerThread(tmp_path / "data") as server:
         at = ("--url", server.url)
         assert run("projects", "create", "shop", *at).exit_code == 0
@@ -224,13 +224,13 @@ def test_a_project_without_a_contract_accepts_create_table(tmp_path: Path) -> No
         assert run("sql", "shop", "SELECT id FROM item", *at, "--mode", "csv").output.split() == ["id", "1"]
 
 
-def test_an_unwritable_output_file_is_reported(tmp_path: Path) -> None:  # W25
+def test_an_unwritable_output_file_is_reported(tmp_path: Path) -> None:  # W16
     target = str(tmp_path / "nowhere/found.json")
     message = error_of("contract", "infer", str(create_database(tmp_path / "a.db", "CREATE TABLE t(a)")), "-o", target)
     assert f"{target}: No such file or directory" in message
 
 
-def test_an_export_rejects_a_file_name_of_another_format(tmp_path: Path) -> None:  # W25
+def test_an_export_rejects_a_file_name_of_another_format(tmp_path: Path) -> None:  # W16
     with ServerThread(tmp_path / "data") as server:
         server.project("plan")
         at = ("--url", server.url)
@@ -244,13 +244,13 @@ def test_an_export_rejects_a_file_name_of_another_format(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("port", ["-1", "65536", "many"])
-def test_an_invalid_port_is_reported(tmp_path: Path, port: str) -> None:  # W25
+def test_an_invalid_port_is_reported(tmp_path: Path, port: str) -> None:  # W16
     for command in (("serve", str(tmp_path / "data")), ("demo", str(tmp_path / "data"), "--no-browser")):
         result = run(*command, "--port", port)
         assert result.exit_code == 2 and "--port" in result.output and not (tmp_path / "data").exists()
 
 
-def test_a_killed_server_leaves_no_lock(tmp_path: Path) -> None:  # W22
+def test_a_killed_server_leaves_no_lock(tmp_path: Path) -> None:  # L16
     with RunningServer(tmp_path / "data") as server:
         project = server.create("kept", NOTES)
         os.kill(server.pid, signal.SIGKILL)
@@ -259,7 +259,7 @@ def test_a_killed_server_leaves_no_lock(tmp_path: Path) -> None:  # W22
         assert httpx.get(f"{server.url}/v1/projects/{project}").json()["name"] == "kept"
 
 
-def test_a_server_raises_its_open_file_limit() -> None:  # W40
+def test_a_server_raises_its_open_file_limit() -> None:
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (256, hard))
     try:

@@ -21,7 +21,7 @@ class Connection(asyncio.Transport):
 
 
 @pytest.mark.parametrize("addresses", [["10.0.0.1"] * 3, ["2001:db8::1", "2001:db8::2", "2001:db8::3"]])
-def test_the_address_with_the_most_connections_makes_room(addresses: list[str]) -> None:  # W760
+def test_the_address_with_the_most_connections_makes_room(addresses: list[str]) -> None:  # W10
     limit = ConnectionLimit(4)
     quiet = Connection(limit, "10.0.0.2")
     many = [Connection(limit, address, is_busy=True) for address in addresses]
@@ -31,7 +31,7 @@ def test_the_address_with_the_most_connections_makes_room(addresses: list[str]) 
     assert [each.is_open for each in (quiet, *many, new)] == [True, True, True, False, True]
 
 
-def test_idle_connections_are_closed_first_and_closed_ones_make_room() -> None:  # W760
+def test_idle_connections_are_closed_first_and_closed_ones_make_room() -> None:  # W10
     limit = ConnectionLimit(2)
     connections = [Connection(limit, "10.0.0.1", is_busy) for is_busy in (True, False, True, True)]
     assert [each.is_open for each in connections] == [True, False, True, False]
@@ -41,7 +41,7 @@ def test_idle_connections_are_closed_first_and_closed_ones_make_room() -> None: 
     assert Connection(limit, "10.0.0.1").is_open
 
 
-def test_the_address_that_buffers_the_most_loses_its_largest_connection() -> None:  # W940
+def test_the_address_that_buffers_the_most_loses_its_largest_connection() -> None:  # W10
     limit = ConnectionLimit(10, 1_000_000)
     honest, *hostile = [Connection(limit, address) for address in ["10.0.0.2", *["10.0.0.1"] * 3]]
 
@@ -51,7 +51,7 @@ def test_the_address_that_buffers_the_most_loses_its_largest_connection() -> Non
     assert [each.is_open for each in (honest, *hostile)] == [True, True, False, True]
 
 
-def test_buffers_that_have_shrunk_make_room() -> None:  # W940
+def test_buffers_that_have_shrunk_make_room() -> None:  # W10
     limit = ConnectionLimit(10, 1_000_000)
     first = Connection(limit, "10.0.0.1")
     second = Connection(limit, "10.0.0.1")

@@ -1,4 +1,4 @@
-"""`sharelite contract` on a real server (SPEC C27)."""
+"""`sharelite contract` on a real server (SPEC C)."""
 
 from __future__ import annotations
 
@@ -39,13 +39,13 @@ def write(folder: Path, name: str, document: Any) -> Path:
     return path
 
 
-def test_contract_check_lists_the_tables() -> None:  # C27
+def test_contract_check_lists_the_tables() -> None:
     output = output_of(run(None, "check", *sorted(CONTRACTS.glob("*.schema.json"))))
     assert "route.points: 8 columns, key _parent.id, id" in output
     assert "scene: 21 columns, single row" in output
 
 
-def test_check_exits_with_1_and_locates_the_errors_of_every_file(tmp_path: Path) -> None:  # C1, C27
+def test_check_exits_with_1_and_locates_the_errors_of_every_file(tmp_path: Path) -> None:  # C1
     wrong = [write(tmp_path, name, bad(name)["contract"]) for name in ("dot-in-a-name", "look-behind")]
     done = run(None, "check", *wrong, CONTRACTS / "todo.schema.json")
     assert done.exit_code == 1
@@ -54,7 +54,7 @@ def test_check_exits_with_1_and_locates_the_errors_of_every_file(tmp_path: Path)
     assert "todo: " in done.output
 
 
-def test_contract_push_and_pull_return_the_same_document(server: ServerThread, tmp_path: Path) -> None:  # C27
+def test_contract_push_and_pull_return_the_same_document(server: ServerThread, tmp_path: Path) -> None:
     path = CONTRACTS / "whiteboard.schema.json"
     assert "whiteboard: version 1\n" in output_of(run(server, "push", path))
     assert "whiteboard: version 1\n" in output_of(run(server, "push", path))
@@ -70,7 +70,7 @@ def project(server: ServerThread, name: str, *changes: Any) -> str:
     return made
 
 
-def test_push_upgrades_projects_that_lose_nothing(server: ServerThread, tmp_path: Path) -> None:  # C53, C270
+def test_push_upgrades_projects_that_lose_nothing(server: ServerThread, tmp_path: Path) -> None:  # C7, C12
     output_of(run(server, "push", write(tmp_path, "grows", one_table({"height": TEXT, "unused": TEXT}))))
     made = project(server, "grows", ["i", "t", ["a"], {"height": "3.2"}])
     file = write(tmp_path, "grows", one_table({"size": {"type": "number", "x-sql": {"renamedFrom": "height"}}}))
@@ -80,7 +80,7 @@ def test_push_upgrades_projects_that_lose_nothing(server: ServerThread, tmp_path
     assert answer.json()["results"][0]["rows"] == [["a", 3.2]]
 
 
-def test_push_stops_before_values_are_lost(server: ServerThread, tmp_path: Path) -> None:  # C51, C270
+def test_push_stops_before_values_are_lost(server: ServerThread, tmp_path: Path) -> None:  # C10, C12
     output_of(run(server, "push", write(tmp_path, "plan", one_table({"height": TEXT}))))
     made = project(server, "plan", ["i", "t", ["a"], {"height": "3.2"}], ["i", "t", ["b"], {"height": "high"}])
     file = write(tmp_path, "plan", one_table({"height": {"type": "number"}}))
@@ -104,7 +104,7 @@ def test_push_stops_before_values_are_lost(server: ServerThread, tmp_path: Path)
     ]  # fmt: skip
 
 
-def test_push_names_the_rows_that_violate_the_contract(server: ServerThread, tmp_path: Path) -> None:  # C52
+def test_push_names_the_rows_that_violate_the_contract(server: ServerThread, tmp_path: Path) -> None:  # C9
     output_of(run(server, "push", write(tmp_path, "strict", one_table({"a": TEXT}))))
     project(server, "strict", ["i", "t", ["k"], {}])
     file = write(tmp_path, "strict", one_table({"a": TEXT}, required=["id", "a"]))
@@ -116,9 +116,7 @@ def test_push_names_the_rows_that_violate_the_contract(server: ServerThread, tmp
     assert (report["pushed"], report["projects"][0]["errors"][0]["key"]) == (False, ["k"])
 
 
-def test_push_lists_what_changes_and_the_rows_of_a_removed_table(
-    server: ServerThread, tmp_path: Path
-) -> None:  # C51, W14
+def test_push_lists_what_changes_and_the_rows_of_a_removed_table(server: ServerThread, tmp_path: Path) -> None:  # C10
     before = one_table({"a": TEXT, "b": TEXT})
     before["properties"]["old"] = one_table({})["properties"]["t"]
     output_of(run(server, "push", write(tmp_path, "less", before)))
@@ -136,7 +134,7 @@ def test_push_lists_what_changes_and_the_rows_of_a_removed_table(
     ]
 
 
-def test_the_message_of_a_rejected_contract_is_printed(server: ServerThread, tmp_path: Path) -> None:  # C27
+def test_the_message_of_a_rejected_contract_is_printed(server: ServerThread, tmp_path: Path) -> None:  # C1
     for arguments in (["pull", "nothing"], ["push", write(tmp_path, "x", one_table({})), "--name", "a/b"]):
         done = run(server, *arguments)
         assert done.exit_code == 1 and str(done.exception), done.output

@@ -1,4 +1,4 @@
-"""How commands send changes to a server (SPEC J11)."""
+"""How commands send changes to a server."""
 
 from __future__ import annotations
 
@@ -51,14 +51,14 @@ def url(request: pytest.FixtureRequest) -> Iterator[str]:
 @pytest.mark.parametrize("url", [LosesTheFirstAnswer], indirect=True)
 def test_a_lost_answer_is_reported_even_if_the_next_request_is_refused(
     url: str, monkeypatch: pytest.MonkeyPatch
-) -> None:  # J11
+) -> None:  # J5
     monkeypatch.setattr(remote_server, "RETRY_SECONDS", 0)
     with RemoteServer(url, None) as server, pytest.raises(ServerError, match="may have been written. a valid token"):
         server.push("plan", {"changes": []})
 
 
 @pytest.mark.parametrize("url", [ProxyWithLimit], indirect=True)
-def test_the_limit_of_a_proxy_is_explained(url: str) -> None:  # J11
+def test_the_limit_of_a_proxy_is_explained(url: str) -> None:
     with RemoteServer(url, None) as server:
         with pytest.raises(ServerError, match="raise its limit"):
             server.push("plan", {"changes": []})

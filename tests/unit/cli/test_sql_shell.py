@@ -40,7 +40,7 @@ def run(server: ServerThread, *args: str, script: str = "") -> Result:
     return CliRunner().invoke(sharelite, ["sql", "--url", server.url, *args], input=script)
 
 
-def test_a_script_is_run_statement_by_statement(server: ServerThread, plan: str) -> None:  # D11
+def test_a_script_is_run_statement_by_statement(server: ServerThread, plan: str) -> None:  # D9
     script = """INSERT INTO note(id) VALUES ('a;b'), -- two
         ('c'); BEGIN; DELETE FROM note WHERE id = 'c'; ROLLBACK;
     .mode json
@@ -53,13 +53,13 @@ def test_a_script_is_run_statement_by_statement(server: ServerThread, plan: str)
     assert json.loads(rows) == [{"id": "a;b", "any": None, "b": "00ff"}, {"id": "c", "any": None, "b": "00ff"}]
 
 
-def test_a_script_keeps_the_line_breaks_inside_of_texts(server: ServerThread, plan: str) -> None:  # D11
+def test_a_script_keeps_the_line_breaks_inside_of_texts(server: ServerThread, plan: str) -> None:
     script = "INSERT INTO note(id) VALUES ('a\r\nb\rc');\r\n.mode csv\r\nSELECT hex(id) AS id FROM note;\r\n"
     done = run(server, plan, script=script)
     assert done.output.split()[-2:] == ["id", b"a\r\nb\rc".hex().upper()], done.output
 
 
-def test_dot_commands_list_projects_tables_and_contracts(server: ServerThread, plan: str) -> None:  # D11
+def test_dot_commands_list_projects_tables_and_contracts(server: ServerThread, plan: str) -> None:
     script = f".projects\n.use {plan}\n.tables\n.schema note\n.indexes\n.timer on\nSELECT 1 AS one;\n"
     script += "INSERT INTO layer(id) VALUES ('dumped');\n.dump\n.help\n.quit\nSELECT 'after';"
     done = run(server, script=script)
@@ -69,7 +69,7 @@ def test_dot_commands_list_projects_tables_and_contracts(server: ServerThread, p
     assert "after" not in done.output
 
 
-def test_ha_statements_create_and_use_a_project(server: ServerThread) -> None:  # D18
+def test_ha_statements_create_and_use_a_project(server: ServerThread) -> None:
     name = f"made {secrets.token_hex(4)}"
     script = f"HA CREATE DB '{name}';\nHA USE '{name}';\nCREATE TABLE t(id INTEGER PRIMARY KEY);\n.tables\n"
     done = run(server, "--mode", "csv", script=script)
@@ -78,7 +78,7 @@ def test_ha_statements_create_and_use_a_project(server: ServerThread) -> None:  
     assert done.output.split() == ["dbId", created["id"], "name", "t"]
 
 
-def test_ha_statements_name_and_restore_versions(server: ServerThread, plan: str) -> None:  # D25
+def test_ha_statements_name_and_restore_versions(server: ServerThread, plan: str) -> None:
     script = """INSERT INTO note(id) VALUES ('a'); HA SNAPSHOT 'it''s good'; DELETE FROM note;
     ha restore 'it''s good'; SELECT id FROM note; HA RESTORE 3;\n.versions\nSELECT count(*) AS n FROM note;"""
     done = run(server, plan, "--mode", "csv", script=script)
@@ -89,11 +89,11 @@ def test_ha_statements_name_and_restore_versions(server: ServerThread, plan: str
     ]  # fmt: skip
 
 
-def test_a_single_server_lists_no_nodes(server: ServerThread) -> None:  # D11
+def test_a_single_server_lists_no_nodes(server: ServerThread) -> None:
     assert "this server does not belong to a cluster" in str(run(server, script=".nodes\n").exception)
 
 
-def test_dot_schema_hides_internal_tables(server: ServerThread) -> None:  # D11
+def test_dot_schema_hides_internal_tables(server: ServerThread) -> None:
     name = f"made {secrets.token_hex(4)}"
     script = f"""HA CREATE DB '{name}';\n.USE {name}
         CREATE TABLE "a b"(id INTEGER PRIMARY KEY AUTOINCREMENT, "x, y" TEXT NOT NULL, n REAL DEFAULT 2,
@@ -111,21 +111,19 @@ def test_dot_schema_hides_internal_tables(server: ServerThread) -> None:  # D11
     ("mode", "lines"),
     [("csv", ["a,b", '1,"x,y"', ",x'01'"]), ("line", ["a = 1", "b = x,y", "", "a = NULL", "b = x'01'"])],
 )
-def test_the_output_mode_sets_the_row_format(
-    server: ServerThread, plan: str, mode: str, lines: list[str]
-) -> None:  # D11
+def test_the_output_mode_sets_the_row_format(server: ServerThread, plan: str, mode: str, lines: list[str]) -> None:
     done = run(server, plan, "--mode", mode, "-c", "SELECT 1 AS a, 'x,y' AS b UNION ALL SELECT NULL, x'01'")
     assert done.output.rstrip().splitlines() == lines
 
 
 @pytest.mark.parametrize("wrong", ["SELEC", "SELECT * FROM nowhere", ".dance", ".mode loud", ".use nowhere"])
-def test_the_first_error_ends_a_script(server: ServerThread, plan: str, wrong: str) -> None:  # D11
+def test_the_first_error_ends_a_script(server: ServerThread, plan: str, wrong: str) -> None:  # D9
     done = run(server, plan, script=f"{wrong}{'' if wrong.startswith('.') else ';'}\nSELECT 'after';")
     assert done.exception is not None and str(done.exception) and "after" not in done.output
     assert "no project selected" in str(run(server, script="SELECT 1;").exception)
 
 
-def test_lines_become_statements_and_commands() -> None:  # D11
+def test_lines_become_statements_and_commands() -> None:
     lines = ["SELECT\n", "'.x;\n", ".y';\n", ".tables\n", "SELECT 1; SELECT 2"]
     assert [each.strip() for each in split_input(lines)] == [
         "SELECT\n'.x;\n.y';", ".tables", "SELECT 1;", "SELECT 2",
@@ -134,7 +132,7 @@ def test_lines_become_statements_and_commands() -> None:  # D11
 
 def test_the_prompt_continues_after_an_error(
     server: ServerThread, plan: str, monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempPathFactory
-) -> None:  # D11
+) -> None:
     monkeypatch.setenv("HOME", str(tmp_path_factory.mktemp("home")))
     output: list[str] = []
     with RemoteServer(server.url, None) as http, create_pipe_input() as keys:
@@ -153,7 +151,7 @@ ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELEC
 WIDE = "SELECT 1 AS a, 'two' AS b, 'a word of thirty-two letters or so' AS c"
 
 
-def test_a_table_wider_than_the_terminal_is_shown_line_by_line(server: ServerThread, plan: str) -> None:  # D11
+def test_a_table_wider_than_the_terminal_is_shown_line_by_line(server: ServerThread, plan: str) -> None:
     output: list[str] = []
     with RemoteServer(server.url, None) as http:
         for width in (30, 80, None):
@@ -166,13 +164,13 @@ def test_a_table_wider_than_the_terminal_is_shown_line_by_line(server: ServerThr
     assert table == piped and [line.split(maxsplit=2)[:2] for line in table.splitlines()] == [["a", "b"], ["1", "two"]]
 
 
-def test_a_table_that_is_piped_is_neither_cut_nor_folded(server: ServerThread, plan: str) -> None:  # D11
+def test_a_table_that_is_piped_is_neither_cut_nor_folded(server: ServerThread, plan: str) -> None:
     names = [f"c{number}" for number in range(200)]
     done = run(server, plan, "-c", "SELECT " + ", ".join(f"{name!r} AS {name}" for name in names))
     assert [line.split() for line in done.output.splitlines()] == [names, names]
 
 
-def test_terminal_control_characters_are_escaped(server: ServerThread, plan: str) -> None:  # D11
+def test_terminal_control_characters_are_escaped(server: ServerThread, plan: str) -> None:
     done = run(server, plan, "-c", "SELECT char(27) || '[2J' || char(7) || 'ä' AS x")
     assert done.output.split() == ["x", r"\x1b[2J\x07ä"]
 
@@ -193,14 +191,14 @@ def test_terminal_control_characters_are_escaped(server: ServerThread, plan: str
         ("SELECT ä", "ä", ["ämter"]),
     ],
 )
-def test_tab_completes_names_as_valid_sql_identifiers(text: str, prefix: str, found: list[str]) -> None:  # D11
+def test_tab_completes_names_as_valid_sql_identifiers(text: str, prefix: str, found: list[str]) -> None:
     words = ["SELECT", "ORDER", "text", '"text.font"', '"order"', '"a ""b"" c"', "ämter"]
     assert completions(text, words) == (prefix, found)
 
 
 def test_completion_interrupts_and_history_work_in_a_real_terminal(
     server: ServerThread, plan: str, tmp_path: Path
-) -> None:  # D11
+) -> None:
     home = {"HOME": str(tmp_path), "XDG_CONFIG_HOME": str(tmp_path)}
     with at_terminal("sql", plan, "--url", server.url, environment=home) as terminal:
         terminal.until(r"Type \.help for help")
@@ -240,7 +238,6 @@ def test_completion_interrupts_and_history_work_in_a_real_terminal(
 
 
 def test_the_prompt_works_without_a_writable_history_file(server: ServerThread, plan: str, tmp_path: Path) -> None:
-    # D11
     (tmp_path / "file").write_text("")
     home = {"HOME": str(tmp_path / "file"), "XDG_CONFIG_HOME": str(tmp_path / "file")}
     with at_terminal("sql", plan, "--url", server.url, environment=home) as terminal:

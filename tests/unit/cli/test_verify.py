@@ -1,4 +1,4 @@
-"""`sharelite verify` and `sharelite publish` (SPEC I18, I19)."""
+"""`sharelite verify` and `sharelite publish` (SPEC L10, I9)."""
 
 from __future__ import annotations
 
@@ -57,12 +57,12 @@ def project_of(data: Path) -> Path:
     return project
 
 
-def test_intact_data_passes(data: Path) -> None:  # I18
+def test_intact_data_passes(data: Path) -> None:  # L10
     answer = run("verify", data, "--replay")
     assert (answer.exit_code, answer.stdout) == (0, "")
 
 
-def test_a_cluster_node_is_reported_to_have_a_journal(data: Path) -> None:  # I18, K92
+def test_a_cluster_node_is_reported_to_have_a_journal(data: Path) -> None:  # L10, K20
     (data / "raft").mkdir()
     (data / "raft" / "1.journal").write_bytes(b"")
     assert "start it with --cluster" in run("verify", data).stderr
@@ -82,14 +82,14 @@ def shared(data: Path) -> Iterator[tuple[Path, str]]:
         flip(path, 100)
 
 
-def test_flipped_chunks_are_found_with_their_versions(data: Path) -> None:  # I18
+def test_flipped_chunks_are_found_with_their_versions(data: Path) -> None:  # L10
     expected = [(path.name, text) for path, text in shared(data)]
     assert all(f"plan: chunk {name} does not match its hash (touches version" in text for name, text in expected)
     touched = {text.partition("(touches ")[2].strip(" )\n") for _, text in expected}
     assert touched == {"version 2", "version 3", "versions 2, 3"}
 
 
-def test_missing_and_swapped_chunks_are_found(data: Path) -> None:  # I18
+def test_missing_and_swapped_chunks_are_found(data: Path) -> None:  # L10
     first, second, third, *_ = sorted((data / "chunks").iterdir())
     first.unlink()
     keep = second.read_bytes()
@@ -143,13 +143,13 @@ DAMAGES = [damage_log, damage_gap, damage_rows, damage_position, damage_manifest
 
 
 @pytest.mark.parametrize("damage", DAMAGES, ids=lambda damage: damage.__name__)
-def test_every_kind_of_damage_is_reported(data: Path, damage: Any) -> None:  # I18
+def test_every_kind_of_damage_is_reported(data: Path, damage: Any) -> None:  # L10
     words = damage(project_of(data))
     answer = run("verify", data)
     assert answer.exit_code == 1 and words in answer.stdout, answer.stdout
 
 
-def test_a_replay_finds_rows_that_differ_from_the_log(data: Path) -> None:  # I18
+def test_a_replay_finds_rows_that_differ_from_the_log(data: Path) -> None:  # L10
     """The forged rows have a matching row digest, so only a replay of the log reveals them."""
     with closing(apsw.Connection(str(project_of(data) / "data.db"), vfs=VFS)) as rows:
         rows.execute("DELETE FROM note")
@@ -157,12 +157,12 @@ def test_a_replay_finds_rows_that_differ_from_the_log(data: Path) -> None:  # I1
     assert "the rows differ from those that the log produces" in run("verify", data, "--replay").stdout
 
 
-def test_a_data_directory_in_use_is_not_verified(tmp_path: Path) -> None:  # I18
+def test_a_data_directory_in_use_is_not_verified(tmp_path: Path) -> None:  # L10
     with ServerThread(tmp_path / "data"):
         assert isinstance(run("verify", tmp_path / "data").exception, DirectoryInUse)
 
 
-def test_a_project_is_published_as_plain_files_from_a_server(tmp_path: Path) -> None:  # I19
+def test_a_project_is_published_as_plain_files_from_a_server(tmp_path: Path) -> None:  # I9
     with ServerThread(tmp_path / "data") as server:
         project = server.project("plan")
         answer = run("publish", "plan", tmp_path / "out", "--url", server.url)
@@ -177,7 +177,7 @@ def test_a_project_is_published_as_plain_files_from_a_server(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("knows", [True, False])
-def test_a_project_is_published_from_a_server_below_a_path(tmp_path: Path, knows: bool) -> None:  # I19, W19
+def test_a_project_is_published_from_a_server_below_a_path(tmp_path: Path, knows: bool) -> None:  # I9, W13
     """The server knows its path, or a proxy strips it."""
     inner = create_app(tmp_path / "data")
 
@@ -193,7 +193,7 @@ def test_a_project_is_published_from_a_server_below_a_path(tmp_path: Path, knows
     assert answer.exit_code == 0, answer.exception
 
 
-def test_a_published_viewer_is_complete(data: Path, tmp_path: Path) -> None:  # I19
+def test_a_published_viewer_is_complete(data: Path, tmp_path: Path) -> None:  # I9
     answer = run("publish", "plan", tmp_path, "--data", data, "--viewer")
     assert answer.exit_code == 0, answer.exception
     client = tmp_path / "client"
@@ -202,7 +202,7 @@ def test_a_published_viewer_is_complete(data: Path, tmp_path: Path) -> None:  # 
     assert {*loaded, "viewer.js"} == {path.name for path in client.iterdir()}
 
 
-def test_a_project_is_published_from_a_data_directory(data: Path, tmp_path: Path) -> None:  # I19
+def test_a_project_is_published_from_a_data_directory(data: Path, tmp_path: Path) -> None:  # I9
     for _ in range(2):
         answer = run("publish", "plan", tmp_path / "out", "--data", data)
         assert answer.exit_code == 0, answer.output
@@ -212,7 +212,7 @@ def test_a_project_is_published_from_a_data_directory(data: Path, tmp_path: Path
 
 
 @pytest.mark.parametrize("served", [True, False])
-def test_a_damaged_chunk_is_rebuilt_before_publishing(data: Path, tmp_path: Path, served: bool) -> None:  # I17, I19
+def test_a_damaged_chunk_is_rebuilt_before_publishing(data: Path, tmp_path: Path, served: bool) -> None:  # I2, I9
     (manifest,) = (path for path in (project_of(data) / "snapshots").glob("*-3-*"))
     first = decode(manifest.read_bytes(), "").chunk(0).hex()
     (data / "chunks" / first).write_bytes(b"harmed")
@@ -226,7 +226,7 @@ def test_a_damaged_chunk_is_rebuilt_before_publishing(data: Path, tmp_path: Path
     assert served or run("verify", data).exit_code == 0
 
 
-def test_a_corrupted_download_is_not_published(tmp_path: Path) -> None:  # I19
+def test_a_corrupted_download_is_not_published(tmp_path: Path) -> None:  # I9
     snapshot = {"version": 2, "hash": "0" * 64, "size": 5}
     with pytest.raises(Damaged):
         write(tmp_path, "plan", snapshot, [b"other"])
@@ -241,7 +241,7 @@ def announced(content: bytes, version: int) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("fault", ["kill", "full"])
-def test_latest_json_names_a_complete_file_after_any_interruption(tmp_path: Path, fault: Fault) -> None:  # I19
+def test_latest_json_names_a_complete_file_after_any_interruption(tmp_path: Path, fault: Fault) -> None:  # I9
     old = b"old" * 9000
     new = b"new" * 90_000
     step = 0
@@ -263,7 +263,7 @@ def test_latest_json_names_a_complete_file_after_any_interruption(tmp_path: Path
     assert step > 6, f"only {step} steps"
 
 
-def test_an_interrupted_publish_leaves_no_files(tmp_path: Path) -> None:  # I19
+def test_an_interrupted_publish_leaves_no_files(tmp_path: Path) -> None:  # I9
     def half() -> Iterator[bytes]:
         yield b"x" * CHUNK
         raise ConnectionError

@@ -1,4 +1,4 @@
-"""The cluster configuration of a node (SPEC K58)."""
+"""The cluster configuration of a node."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ OTHER = '[nodes.b]\nraft = "127.0.0.1:1"\npeer = "127.0.0.1:4"\nurl = "http://12
 KEY = "0" * 64
 
 
-def test_a_configuration_round_trips(tmp_path: Path) -> None:  # K58
+def test_a_configuration_round_trips(tmp_path: Path) -> None:
     key = new_key()
     nodes = {name: NodeAddress(f"[::1]:{at}", f"127.0.0.1:{at}", "http://x") for at, name in enumerate("abc", 1)}
     config = ClusterConfig("c1", "b", bytes.fromhex(key), nodes, True)
@@ -55,13 +55,13 @@ def test_a_configuration_round_trips(tmp_path: Path) -> None:  # K58
         (f'cluster = "c"\nkey = "{KEY}"\n{NODE}', "missing required field `node`"),
     ],
 )
-def test_an_invalid_configuration_is_rejected_with_the_field(tmp_path: Path, content: str, why: str) -> None:  # K58
+def test_an_invalid_configuration_is_rejected_with_the_field(tmp_path: Path, content: str, why: str) -> None:
     (tmp_path / "cluster.toml").write_text(content)
     with pytest.raises(InvalidClusterConfig, match=why):
         read_cluster_config(tmp_path / "cluster.toml", {})
 
 
-def test_a_node_listens_where_its_configuration_sends_clients() -> None:  # K58
+def test_a_node_listens_where_its_configuration_sends_clients() -> None:
     """Unless a TLS proxy is in front of it."""
     urls = {"http://10.0.0.1:81": 81, "http://[::1]:99/": 99, "http://a.example": None, "https://a.example:1": None}
     assert {url: NodeAddress("", "", url).port for url in urls} == urls

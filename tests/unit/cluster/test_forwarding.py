@@ -1,4 +1,4 @@
-"""Mutations that a follower forwards to the leader, without a cluster (SPEC K56)."""
+"""Mutations that a follower forwards to the leader, without a cluster (SPEC K4)."""
 
 from __future__ import annotations
 
@@ -70,16 +70,16 @@ async def repaired_later(attempt: int) -> Outcome:
     return Outcome("committed", 7)
 
 
-def test_a_mutation_that_may_be_committed_is_not_reported_as_unprocessed() -> None:  # K56
+def test_a_mutation_that_may_be_committed_is_not_reported_as_unprocessed() -> None:  # K4
     assert forward(Mutation("ann", EDIT, MutationId("1" * 32, 1)), repaired_later) == Outcome("committed", 7)
 
 
-def test_a_lost_answer_to_a_mutation_without_an_id_is_unknown() -> None:  # K56
+def test_a_lost_answer_to_a_mutation_without_an_id_is_unknown() -> None:  # K4
     with pytest.raises(MutationOutcomeUnknown):
         forward(Mutation("ann", EDIT), repaired_later)
 
 
-def test_a_commit_that_this_node_cannot_show_is_not_reported_as_unprocessed() -> None:  # K56
+def test_a_commit_that_this_node_cannot_show_is_not_reported_as_unprocessed() -> None:  # K4
     async def committed(attempt: int) -> Outcome:
         return Outcome("committed", 8)
 
@@ -87,7 +87,7 @@ def test_a_commit_that_this_node_cannot_show_is_not_reported_as_unprocessed() ->
         forward(Mutation("ann", EDIT, MutationId("1" * 32, 1)), committed)
 
 
-def test_a_mutation_that_cannot_be_forwarded_is_reported_as_unprocessed() -> None:  # K56
+def test_a_mutation_that_cannot_be_forwarded_is_reported_as_unprocessed() -> None:  # K4
     deep: Any = []
     for _ in range(2000):
         deep = [deep]

@@ -1,4 +1,4 @@
-"""Connections between nodes: authentication, and the outcome of requests (SPEC K57)."""
+"""Connections between nodes: authentication, and the outcome of requests (SPEC K19)."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ async def _forever(node: str, request: Count) -> Any:
     await asyncio.Event().wait()
 
 
-def test_a_request_returns_a_response_or_an_error() -> None:  # K57
+def test_a_request_returns_a_response_or_an_error() -> None:
     async def scenario(a: NodeLinks, b: NodeLinks) -> None:
         b.handle(Echo, _echo)
         b.handle(Count, _reject)
@@ -87,7 +87,7 @@ def test_a_request_returns_a_response_or_an_error() -> None:  # K57
     run_linked(scenario)
 
 
-def test_a_request_or_an_answer_of_the_wrong_type_fails_without_closing_the_link() -> None:  # K57
+def test_a_request_or_an_answer_of_the_wrong_type_fails_without_closing_the_link() -> None:
     async def scenario(a: NodeLinks, b: NodeLinks) -> None:
         async def count(node: str, request: Count) -> object:
             return request.start or "none"
@@ -103,7 +103,7 @@ def test_a_request_or_an_answer_of_the_wrong_type_fails_without_closing_the_link
     run_linked(scenario)
 
 
-def test_the_error_of_a_failed_request_tells_whether_it_may_have_arrived() -> None:  # K57
+def test_the_error_of_a_failed_request_tells_whether_it_may_have_arrived() -> None:
     async def scenario(a: NodeLinks, b: NodeLinks) -> None:
         b.handle(Count, _forever)
         with pytest.raises(Unreachable) as unknown:
@@ -121,7 +121,7 @@ def test_the_error_of_a_failed_request_tells_whether_it_may_have_arrived() -> No
     run_linked(scenario)
 
 
-def test_a_request_to_a_removed_node_fails_at_once() -> None:  # K57
+def test_a_request_to_a_removed_node_fails_at_once() -> None:
     async def scenario(a: NodeLinks, b: NodeLinks) -> None:
         await b.close()
         while a.reachable():
@@ -136,7 +136,7 @@ def test_a_request_to_a_removed_node_fails_at_once() -> None:  # K57
     run_linked(scenario)
 
 
-def test_requests_wait_for_a_link_and_arrive_in_order() -> None:  # K57
+def test_requests_wait_for_a_link_and_arrive_in_order() -> None:
     async def scenario(a: NodeLinks, b: NodeLinks) -> None:
         b.handle(Echo, _echo)
         assert not a.reachable()
@@ -146,7 +146,7 @@ def test_requests_wait_for_a_link_and_arrive_in_order() -> None:  # K57
     run_linked(scenario)
 
 
-def test_a_link_reconnects_automatically() -> None:  # K57
+def test_a_link_reconnects_automatically() -> None:
     async def scenario(a: NodeLinks, b: NodeLinks) -> None:
         b.handle(Echo, _echo)
         await a.request("b", Echo(1))
@@ -166,7 +166,7 @@ class Bomb:
 
 
 @pytest.mark.parametrize("first", [pickle.dumps(Bomb()), b"\x80" * 900, "readonly", bytes(1 << 20)])
-def test_an_invalid_handshake_ends_the_connection(first: bytes | str) -> None:  # K57
+def test_an_invalid_handshake_ends_the_connection(first: bytes | str) -> None:  # K19
     async def scenario(a: NodeLinks, b: NodeLinks) -> None:
         assert a._server is not None
         port = a._server.sockets[0].getsockname()[1]
@@ -195,32 +195,32 @@ def test_an_invalid_handshake_ends_the_connection(first: bytes | str) -> None:  
         Mutation("ben", Sql((Statement("SELECT ?", (b"x", "y")), Statement("SELECT :a", {"a": 1.0})))),
     ],
 )
-def test_values_between_nodes_keep_their_types(value: Any) -> None:  # K57
+def test_values_between_nodes_keep_their_types(value: Any) -> None:
     again = mutation_codec.decode(mutation_codec.encode(value))
     assert again == value and repr(again) == repr(value)
 
 
-def test_default_fields_are_not_encoded_for_older_nodes() -> None:  # K57
+def test_default_fields_are_not_encoded_for_older_nodes() -> None:
     usual = Edit((Operation("i", "note", ("n",), {}),))
     assert b"triggers" not in mutation_codec.encode(usual) and b"triggers" in mutation_codec.encode(
         replace(usual, triggers=False)
     )
 
 
-def test_other_types_cannot_be_sent() -> None:  # K57
+def test_other_types_cannot_be_sent() -> None:
     with pytest.raises(BadRequest):
         mutation_codec.encode(Bomb())
     with pytest.raises(KeyError):
         mutation_codec.decode(msgpack.packb(msgpack.ExtType(mutation_codec.VALUE, msgpack.packb(["Popen", {}]))))
 
 
-def test_the_largest_mutation_fits_into_a_frame() -> None:  # K57
+def test_the_largest_mutation_fits_into_a_frame() -> None:
     numbers = [0.5] * ((32 << 20) // len("0.5,"))  # the value that grows most when encoded
     mutation = Mutation("ann", Edit((Operation("s", "note", ("n",), {"shape": numbers}),)))
     assert len(mutation_codec.encode(mutation)) < MAX_FRAME
 
 
-def test_a_message_that_is_too_large_does_not_affect_other_requests() -> None:  # K57
+def test_a_message_that_is_too_large_does_not_affect_other_requests() -> None:
     async def scenario(a: NodeLinks, b: NodeLinks) -> None:
         async def late(node: str, request: Slow) -> Any:
             await arrived.wait()
@@ -248,7 +248,7 @@ def test_a_message_that_is_too_large_does_not_affect_other_requests() -> None:  
 )
 def test_a_node_outside_the_cluster_is_logged_once_on_both_sides(
     key: bytes, cluster: str, caplog: pytest.LogCaptureFixture
-) -> None:  # K57
+) -> None:  # K19
     async def run() -> None:
         here = NodeLinks(KEY, "cluster", "a")
         there = NodeLinks(key, cluster, "b")
@@ -270,7 +270,7 @@ def test_a_node_outside_the_cluster_is_logged_once_on_both_sides(
     assert "did not authenticate" in logged[0] and "node a: the process at its address" in logged[1]
 
 
-def test_a_node_can_restart_at_another_address() -> None:  # K285
+def test_a_node_can_restart_at_another_address() -> None:  # K12
     async def scenario(a: NodeLinks, b: NodeLinks) -> None:
         b.handle(Echo, _echo)
         await a.request("b", Echo(1))
@@ -288,7 +288,7 @@ def test_a_node_can_restart_at_another_address() -> None:  # K285
     run_linked(scenario)
 
 
-def test_the_response_timeout_exceeds_the_connection_timeout() -> None:  # K280
+def test_the_response_timeout_exceeds_the_connection_timeout() -> None:  # K4
     async def slow(node: str, request: Slow) -> Any:
         await asyncio.sleep(1.0)
         return request.content

@@ -1,4 +1,4 @@
-"""How entries share a record of the cluster's log (SPEC K50)."""
+"""How entries share a record of the cluster's log."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def parts(project: str, count: int) -> list[PendingProposal]:
     return [proposal(bytes([number]) * PART_BYTES, project, "part") for number in range(count)]
 
 
-def test_waiting_entries_share_a_record() -> None:  # K50
+def test_waiting_entries_share_a_record() -> None:
     port = Port()
     outbox = ProposalBatcher(port)
     tickets = [proposal(b"x", str(number)) for number in range(20)]
@@ -56,7 +56,7 @@ def test_waiting_entries_share_a_record() -> None:  # K50
     assert [item.project for item in unpack(payload)] == [str(number) for number in range(1, 20)]
 
 
-def test_imminent_entries_join_the_record(monkeypatch: pytest.MonkeyPatch) -> None:  # K50
+def test_imminent_entries_join_the_record(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sharelite.cluster.proposal_batch.GROUP_SECONDS", 60.0)
     port = Port()
     outbox = ProposalBatcher(port)
@@ -72,7 +72,7 @@ def test_imminent_entries_join_the_record(monkeypatch: pytest.MonkeyPatch) -> No
     assert [item.project for item in unpack(payload)] == ["p", "q"]
 
 
-def test_a_record_does_not_wait_for_a_slow_dry_run() -> None:  # K341
+def test_a_record_does_not_wait_for_a_slow_dry_run() -> None:  # W11
     port = Port()
     outbox = ProposalBatcher(port)
 
@@ -85,7 +85,7 @@ def test_a_record_does_not_wait_for_a_slow_dry_run() -> None:  # K341
     asyncio.run(scenario())
 
 
-def test_full_records_do_not_wait_for_each_other() -> None:  # K50
+def test_full_records_do_not_wait_for_each_other() -> None:
     port = Port()
     outbox = ProposalBatcher(port)
     for _ in range(MAX_IN_FLIGHT + 2):
@@ -93,7 +93,7 @@ def test_full_records_do_not_wait_for_each_other() -> None:  # K50
     assert len(port.proposed) == MAX_IN_FLIGHT
 
 
-def test_a_large_entry_does_not_delay_other_projects() -> None:  # K340
+def test_a_large_entry_does_not_delay_other_projects() -> None:  # W11
     port = Port()
     outbox = ProposalBatcher(port)
     outbox.add(parts("large", 20))
@@ -102,7 +102,7 @@ def test_a_large_entry_does_not_delay_other_projects() -> None:  # K340
     assert unpack(port.proposed[-1][0])[0].project == "small"
 
 
-def test_large_entries_take_turns_and_keep_the_order_of_their_parts() -> None:  # K340
+def test_large_entries_take_turns_and_keep_the_order_of_their_parts() -> None:  # W11
     port = Port()
     outbox = ProposalBatcher(port)
     outbox.add(parts("a", 4))
@@ -115,7 +115,7 @@ def test_large_entries_take_turns_and_keep_the_order_of_their_parts() -> None:  
     ]  # fmt: skip
 
 
-def test_a_record_of_many_entries_stays_small() -> None:  # K50
+def test_a_record_of_many_entries_stays_small() -> None:
     port = Port()
     outbox = ProposalBatcher(port)
     for _ in range(8):
@@ -124,12 +124,12 @@ def test_a_record_of_many_entries_stays_small() -> None:  # K50
     assert len(unpack(port.proposed[-1][0])) == 2 and len(port.proposed[-1][0]) <= TARGET_BYTES
 
 
-def test_the_largest_part_fits_into_a_record() -> None:  # K52
+def test_the_largest_part_fits_into_a_record() -> None:
     assert len(pack([proposal(bytes(PART_BYTES + 64), "p" * 32).item])) <= RECORD_LIMIT
 
 
 @pytest.mark.parametrize(("full", "outcome"), [(True, "not_leader"), (False, "unknown")])
-def test_a_proposal_reports_the_outcome(full: bool, outcome: str) -> None:  # K53
+def test_a_proposal_reports_the_outcome(full: bool, outcome: str) -> None:  # K5
     port = Port()
     reported = list[int]()
     port.full = full
@@ -140,6 +140,6 @@ def test_a_proposal_reports_the_outcome(full: bool, outcome: str) -> None:  # K5
     assert mine.status == outcome and reported
 
 
-def test_a_record_of_another_format_is_rejected() -> None:  # K50
+def test_a_record_of_another_format_is_rejected() -> None:
     with pytest.raises(ValueError, match="format 9"):
         unpack(b"\x92\x09\x90")

@@ -51,7 +51,7 @@ def entries(journal: Journal) -> list[Entry]:
     return list(journal[1:])
 
 
-def test_synced_records_survive_in_every_segment() -> None:  # K8
+def test_synced_records_survive_in_every_segment() -> None:  # K1
     disk = MemoryDisk()
     journal = filled_journal(disk, 100)
     journal.set_vote(7, "b.1")
@@ -68,7 +68,7 @@ def test_unsynced_records_are_lost_after_a_kill() -> None:
     assert open_journal(disk).last == 4
 
 
-def test_preallocated_space_is_not_a_record() -> None:  # K8
+def test_preallocated_space_is_not_a_record() -> None:  # K1
     disk = MemoryDisk()
     journal = open_journal(disk)
     sizes = set()
@@ -81,7 +81,7 @@ def test_preallocated_space_is_not_a_record() -> None:  # K8
     assert len(sizes) < 6
 
 
-def test_a_torn_tail_is_truncated() -> None:  # K8
+def test_a_torn_tail_is_truncated() -> None:  # K1
     for seed in range(300):
         rng = random.Random(seed)
         disk = MemoryDisk()
@@ -105,7 +105,7 @@ def test_a_torn_tail_is_truncated() -> None:  # K8
         assert entries(open_journal(disk)) == entries(again)
 
 
-def test_a_flipped_bit_in_synced_data_is_an_error() -> None:  # K9
+def test_a_flipped_bit_in_synced_data_is_an_error() -> None:  # K17
     disk = MemoryDisk()
     journal = filled_journal(disk, 60)
     journal.sync()
@@ -125,7 +125,7 @@ def test_a_flipped_bit_in_synced_data_is_an_error() -> None:  # K9
     assert open_journal(disk).last == 61
 
 
-def test_a_missing_segment_is_rejected() -> None:  # K9
+def test_a_missing_segment_is_rejected() -> None:  # K17
     disk = MemoryDisk()
     filled_journal(disk, 100)
     del disk.files[sorted(disk.files)[1]]
@@ -133,7 +133,7 @@ def test_a_missing_segment_is_rejected() -> None:  # K9
         open_journal(disk)
 
 
-def test_a_journal_of_another_incarnation_is_rejected() -> None:  # K10
+def test_a_journal_of_another_incarnation_is_rejected() -> None:  # K17
     disk = MemoryDisk()
     filled_journal(disk, 3)
     for other in (
@@ -145,7 +145,7 @@ def test_a_journal_of_another_incarnation_is_rejected() -> None:  # K10
             open_journal(disk, identity=other)
 
 
-def test_a_failed_sync_is_not_retried() -> None:  # K11
+def test_a_failed_sync_is_not_retried() -> None:  # K17
     disk = MemoryDisk()
     journal = filled_journal(disk, 3)
     disk.fail_at = disk.steps + 1
@@ -166,7 +166,7 @@ def test_memory_holds_the_newest_payloads_only() -> None:
     assert [index for _, index, _ in journal.batch(10, 200)] == [10, 11, 12]
 
 
-def test_a_damaged_payload_is_not_returned() -> None:  # K9
+def test_a_damaged_payload_is_not_returned() -> None:  # K17
     disk = MemoryDisk()
     journal = filled_journal(disk, 200)
     content = disk.files[sorted(disk.files)[0]]
@@ -229,7 +229,7 @@ def test_an_installed_snapshot_replaces_everything_or_nothing() -> None:
 
 
 @given(st.lists(st.sampled_from(["add", "sync", "cut", "trim", "kill", "vote", "config"]), max_size=60), st.integers())
-def test_random_operations_match_the_model(steps: list[str], seed: int) -> None:  # K8
+def test_random_operations_match_the_model(steps: list[str], seed: int) -> None:  # K1
     rng = random.Random(seed)
     disk = MemoryDisk()
     journal = open_journal(disk)
@@ -256,7 +256,7 @@ def test_random_operations_match_the_model(steps: list[str], seed: int) -> None:
             assert (journal.term, journal.vote) == (before.term, before.vote)
 
 
-def test_macos_flushes_the_drive_cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # K8
+def test_macos_flushes_the_drive_cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # K1
     synced: list[tuple[int, int]] = []
     monkeypatch.setattr(unix, "sys", SimpleNamespace(platform="darwin"))
     calls = SimpleNamespace(F_FULLFSYNC=51, fcntl=lambda handle, what: synced.append((handle, what)))
@@ -268,7 +268,7 @@ def test_macos_flushes_the_drive_cache(tmp_path: Path, monkeypatch: pytest.Monke
     assert [what for _, what in synced] == [51]
 
 
-def test_real_files_behave_like_the_simulated_disk(tmp_path: Path) -> None:  # K8
+def test_real_files_behave_like_the_simulated_disk(tmp_path: Path) -> None:  # K1
     journal = Journal(SystemDisk(), tmp_path / "raft", ME, SMALL, CONFIG, b"abc")
     for _ in range(100):
         add(journal, 2)

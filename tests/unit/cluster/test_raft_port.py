@@ -57,7 +57,7 @@ def test_all_nodes_receive_the_same_records_in_order() -> None:  # K1
     assert [listener.records for listener in listeners] == [[b"0", b"1", b"2"]] * 3
 
 
-def test_a_follower_rejects_proposals() -> None:  # K2
+def test_a_follower_rejects_proposals() -> None:
     cluster, listeners = cluster_of("a", "b", "c")
     rejected = cluster.port("b").propose(b"x")
     cluster.run()
@@ -65,7 +65,7 @@ def test_a_follower_rejects_proposals() -> None:  # K2
     assert [listener.records for listener in listeners] == [[], [], []]
 
 
-def test_futures_of_a_deposed_leader_resolve_before_the_role_change() -> None:  # K3
+def test_futures_of_a_deposed_leader_resolve_before_the_role_change() -> None:  # K1
     cluster, (first, second, _) = cluster_of("a", "b", "c")
     cluster.port("a").propose(b"kept")
     cluster.hold()
@@ -78,7 +78,7 @@ def test_futures_of_a_deposed_leader_resolve_before_the_role_change() -> None:  
     assert second.events[-2:] == [b"kept", ("leads", [])]
 
 
-def test_a_restarted_node_receives_all_records_after_the_trim() -> None:  # K4
+def test_a_restarted_node_receives_all_records_after_the_trim() -> None:  # K1
     cluster, _ = cluster_of("a", "b", "c")
     done = [cluster.port("a").propose(b"%d" % number) for number in range(3)]
     cluster.run()
@@ -90,7 +90,7 @@ def test_a_restarted_node_receives_all_records_after_the_trim() -> None:  # K4
     assert again.events[:2] == [("manifest", b"two"), b"2"]
 
 
-def test_a_node_behind_the_trim_receives_the_manifest() -> None:  # K5
+def test_a_node_behind_the_trim_receives_the_manifest() -> None:  # K10
     cluster, (_, _, third) = cluster_of("a", "b", "c")
     cluster.cut("c")
     cluster.port("a").propose(b"0")
@@ -115,7 +115,7 @@ def test_only_a_leader_with_a_majority_answers_a_barrier() -> None:  # K6
         rejected.result()
 
 
-def test_an_owner_that_raises_is_notified_once() -> None:  # K7
+def test_an_owner_that_raises_is_notified_once() -> None:
     cluster = MemoryCluster("a", "b", "c")
     failing = Listener(poison=b"1")
     for node, listener in (("a", Listener()), ("b", Listener()), ("c", failing)):
@@ -127,7 +127,7 @@ def test_an_owner_that_raises_is_notified_once() -> None:  # K7
     assert [one[0] for one in failing.events[-1:]] == ["failed"]
 
 
-def test_records_are_limited_in_size() -> None:  # K7
+def test_records_are_limited_in_size() -> None:
     cluster, _ = cluster_of("a")
     with pytest.raises(TooLarge):
         cluster.port("a").propose(bytes(RECORD_LIMIT + 1))

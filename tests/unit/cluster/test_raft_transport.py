@@ -62,7 +62,7 @@ def poll_until(endpoints: list[Endpoint], until: Callable[[], Any], seconds: flo
             endpoint.poller.poll(0.01)
 
 
-def test_messages_arrive_whole_and_in_order(endpoints: Callable[..., Endpoint]) -> None:  # K14
+def test_messages_arrive_whole_and_in_order(endpoints: Callable[..., Endpoint]) -> None:  # K19
     ann = endpoints("ann")
     bob = endpoints("bob")
     ann.transport.set_members((bob.member,))
@@ -117,7 +117,7 @@ def test_a_removed_member_gets_responses_while_connected(endpoints: Callable[...
 
 def test_the_buffer_of_a_slow_peer_is_bounded(
     endpoints: Callable[..., Endpoint], monkeypatch: pytest.MonkeyPatch
-) -> None:  # K16
+) -> None:  # K19
     monkeypatch.setattr(transports, "MAX_QUEUED_BYTES", 2 << 20)
     ann = endpoints("ann")
     bob = endpoints("bob")
@@ -196,7 +196,7 @@ def memory(pid: int) -> int:
 
 
 @pytest.mark.parametrize("name", ATTACKS)
-def test_an_unauthenticated_connection_is_closed_soon(single_node: RealCluster, name: str) -> None:  # K16
+def test_an_unauthenticated_connection_is_closed_soon(single_node: RealCluster, name: str) -> None:  # K19
     pid = single_node.handles[0].pid
     assert pid is not None
     before = memory(pid)
@@ -209,7 +209,7 @@ def test_an_unauthenticated_connection_is_closed_soon(single_node: RealCluster, 
     assert set(single_node.owners[0].payloads[record_count:]) == {b"still there"}
 
 
-def test_many_unauthenticated_connections_replace_each_other(single_node: RealCluster) -> None:  # K16
+def test_many_unauthenticated_connections_replace_each_other(single_node: RealCluster) -> None:  # K19
     host, port = single_node.members[0].address.split(":")
     connections = [socket.create_connection((host, int(port)), timeout=TIMEOUT) for _ in range(100)]
     try:
@@ -221,7 +221,7 @@ def test_many_unauthenticated_connections_replace_each_other(single_node: RealCl
             sock.close()
 
 
-def test_the_port_listens_only_at_its_configured_address(single_node: RealCluster) -> None:  # K16
+def test_the_port_listens_only_at_its_configured_address(single_node: RealCluster) -> None:  # K19
     _, port = single_node.members[0].address.split(":")
     with pytest.raises(OSError):
         socket.create_connection(("127.0.0.2", int(port)), timeout=TIMEOUT)

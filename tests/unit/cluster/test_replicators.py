@@ -1,4 +1,4 @@
-"""One suite for both implementations of Replicator: a single node, and a cluster of three (SPEC K50, K51)."""
+"""One suite for both implementations of Replicator: a single node, and a cluster of three (SPEC K5)."""
 
 from __future__ import annotations
 
@@ -119,14 +119,14 @@ def cluster(tmp_path: Path) -> Iterator[Nodes]:
         created.close()
 
 
-def test_a_mutation_is_committed_with_the_next_version(body: Nodes) -> None:  # K51
+def test_a_mutation_is_committed_with_the_next_version(body: Nodes) -> None:  # K5
     ann = Client(body.pipeline())
     assert ann.do(insert("note", "n", text="hello")) == Outcome("committed", 2)
     assert ann.do(update("note", "n", text="bye")) == Outcome("committed", 3)
     assert rows(body.folder / "a", "SELECT text FROM note") == [("bye",)]
 
 
-def test_an_id_has_one_effect_and_one_answer(body: Nodes) -> None:  # K51
+def test_an_id_has_one_effect_and_one_answer(body: Nodes) -> None:  # K5
     ann = Client(body.pipeline())
     mutation = ann.mutation(insert("note", "n"))
     assert (
@@ -142,20 +142,20 @@ def test_an_id_has_one_effect_and_one_answer(body: Nodes) -> None:  # K51
     )
 
 
-def test_counters_are_accepted_in_order(body: Nodes) -> None:  # K51
+def test_counters_are_accepted_in_order(body: Nodes) -> None:  # K5
     late = Client(body.pipeline(), start=3)
     (answer,) = run_batch(late.pipeline, [late.mutation(insert("note", "n"))]).answers
     assert isinstance(answer, OutOfOrder)
 
 
-def test_a_batch_is_one_entry(body: Nodes) -> None:  # K51
+def test_a_batch_is_one_entry(body: Nodes) -> None:  # K5
     ann = Client(body.pipeline())
     before = ann.pipeline.position.seq
     run_batch(ann.pipeline, [ann.mutation(insert("note", str(number))) for number in range(5)])
     assert ann.pipeline.position.seq == before + 1 and ann.pipeline.position.version == 6
 
 
-def test_acknowledged_mutations_survive_a_restart(body: Nodes) -> None:  # K51
+def test_acknowledged_mutations_survive_a_restart(body: Nodes) -> None:  # K5
     ann = Client(body.pipeline())
     mutation = ann.mutation(insert("note", "n"))
     run_batch(ann.pipeline, [mutation])
@@ -165,7 +165,7 @@ def test_acknowledged_mutations_survive_a_restart(body: Nodes) -> None:  # K51
     assert only_outcome(run_batch(again, [mutation])) == Outcome("committed", 2)
 
 
-def test_a_large_mutation_is_replicated_in_parts(body: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:  # K52
+def test_a_large_mutation_is_replicated_in_parts(body: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(entries, "PART_BYTES", 2000)
     ann = Client(body.pipeline())
     before = ann.pipeline.position.seq
@@ -174,7 +174,7 @@ def test_a_large_mutation_is_replicated_in_parts(body: Nodes, monkeypatch: pytes
     assert rows(body.folder / "a", "SELECT count(*) FROM note") == [(100,)]
 
 
-def test_followers_have_the_same_rows(cluster: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:  # K51
+def test_followers_have_the_same_rows(cluster: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:  # K5
     monkeypatch.setattr(entries, "PART_BYTES", 2000)
     ann = Client(cluster.pipeline("a"))
     ann.do(insert("note", "n", text="hello"), insert("note.points", ("n", "p")))
@@ -191,7 +191,7 @@ def test_followers_have_the_same_rows(cluster: Nodes, monkeypatch: pytest.Monkey
         assert row_digest(cluster.folder / name) == row_digest(cluster.folder / "a") == pipeline.row_digest
 
 
-def test_a_batch_holds_no_thread_while_it_is_replicated(cluster: Nodes) -> None:  # K341
+def test_a_batch_holds_no_thread_while_it_is_replicated(cluster: Nodes) -> None:  # W11
     ann = Client(cluster.pipeline("a"))
     memory = cluster.cluster
     assert memory is not None
@@ -208,7 +208,7 @@ def test_a_batch_holds_no_thread_while_it_is_replicated(cluster: Nodes) -> None:
     asyncio.run(scenario())
 
 
-def test_the_next_leader_knows_earlier_results(cluster: Nodes) -> None:  # K53
+def test_the_next_leader_knows_earlier_results(cluster: Nodes) -> None:  # K5
     ann = Client(cluster.pipeline("a"))
     mutation = ann.mutation(insert("note", "n"))
     assert only_outcome(run_batch(ann.pipeline, [mutation])) == Outcome("committed", 2)
@@ -220,7 +220,7 @@ def test_the_next_leader_knows_earlier_results(cluster: Nodes) -> None:  # K53
     assert Client(pipeline, start=2).do(insert("note", "m")) == Outcome("committed", 3)
 
 
-def test_a_follower_rejects_mutations(cluster: Nodes) -> None:  # K53
+def test_a_follower_rejects_mutations(cluster: Nodes) -> None:  # K5
     cluster.pipeline("a")
     pipeline = cluster.follower("b", 1)
     ben = Client(pipeline)
@@ -228,7 +228,7 @@ def test_a_follower_rejects_mutations(cluster: Nodes) -> None:  # K53
     assert isinstance(answer, NotLeading) and pipeline.position.version == 1
 
 
-def test_a_leader_without_a_majority_confirms_no_result(cluster: Nodes) -> None:  # K200
+def test_a_leader_without_a_majority_confirms_no_result(cluster: Nodes) -> None:  # K5
     assert cluster.cluster is not None
     ann = Client(cluster.pipeline("a"))
     known = ann.mutation(insert("note", "n"))
@@ -246,7 +246,7 @@ def test_a_leader_without_a_majority_confirms_no_result(cluster: Nodes) -> None:
     assert [name for name, (answer,) in answers.items() if not isinstance(answer, NotLeading)] == []
 
 
-def test_an_unknowingly_replaced_leader_applies_newer_entries_first(cluster: Nodes) -> None:  # K200
+def test_an_unknowingly_replaced_leader_applies_newer_entries_first(cluster: Nodes) -> None:  # K5
     assert cluster.cluster is not None
     ann = Client(cluster.pipeline("a"))
     cluster.follower("b", 1)
@@ -260,7 +260,7 @@ def test_an_unknowingly_replaced_leader_applies_newer_entries_first(cluster: Nod
     assert only_outcome(run_batch(ann.pipeline, [second])) == Outcome("committed", 3)
 
 
-def test_pending_mutations_of_a_deposed_leader_have_an_unknown_outcome(cluster: Nodes) -> None:  # K53
+def test_pending_mutations_of_a_deposed_leader_have_an_unknown_outcome(cluster: Nodes) -> None:  # K5
     assert cluster.cluster is not None
     ann = Client(cluster.pipeline("a"))
     cluster.follower("b", 1)
@@ -280,7 +280,7 @@ def test_pending_mutations_of_a_deposed_leader_have_an_unknown_outcome(cluster: 
 
 def test_an_entry_with_an_unknown_outcome_is_applied_at_most_once(
     cluster: Nodes, monkeypatch: pytest.MonkeyPatch
-) -> None:  # K53
+) -> None:  # K5
     assert cluster.cluster is not None
     ann = Client(cluster.pipeline("a"))
     mutation = ann.mutation(insert("note", "n"))
@@ -295,7 +295,7 @@ def test_an_entry_with_an_unknown_outcome_is_applied_at_most_once(
     assert only_outcome(run_batch(ann.pipeline, [mutation])) == Outcome("committed", 2)
 
 
-def test_a_superseded_entry_is_dry_run_again(cluster: Nodes) -> None:  # K51
+def test_a_superseded_entry_is_dry_run_again(cluster: Nodes) -> None:  # K5
     assert cluster.cluster is not None
     ann = Client(cluster.pipeline("a"))
     pipeline = cluster.follower("b", 1)
@@ -320,7 +320,7 @@ def test_a_superseded_entry_is_dry_run_again(cluster: Nodes) -> None:  # K51
     assert ann.pipeline.position.version == 2
 
 
-def test_a_full_disk_at_a_follower_loses_nothing(cluster: Nodes) -> None:  # K54
+def test_a_full_disk_at_a_follower_loses_nothing(cluster: Nodes) -> None:  # K16
     ann = Client(cluster.pipeline("a"))
     pipeline = cluster.follower("b", 1)
     log = PipelineInternals(pipeline).log
@@ -335,7 +335,7 @@ def test_a_full_disk_at_a_follower_loses_nothing(cluster: Nodes) -> None:  # K54
     assert pipeline.position == ann.pipeline.position
 
 
-def test_a_replica_with_wrong_rows_rebuilds_itself(cluster: Nodes) -> None:  # K60
+def test_a_replica_with_wrong_rows_rebuilds_itself(cluster: Nodes) -> None:  # K13
     ann = Client(cluster.pipeline("a"))
     ann.do(insert("note", "n", text="hello"))
     pipeline = cluster.follower("b", 2)
@@ -364,7 +364,7 @@ def lagging_follower(cluster: Nodes, entries: int) -> tuple[Client, WritePipelin
 @pytest.mark.parametrize("most", [1, 3, replica_applier.MAX_RECORDS])
 def test_applying_waiting_entries_together_gives_the_same_rows(
     cluster: Nodes, most: int, monkeypatch: pytest.MonkeyPatch
-) -> None:  # K90
+) -> None:
     ann, pipeline = lagging_follower(cluster, 20)
     monkeypatch.setattr(replica_applier, "MAX_RECORDS", most)
     arrival = pipeline.catch_up()
@@ -376,7 +376,7 @@ def test_applying_waiting_entries_together_gives_the_same_rows(
     assert len(common) >= 20 and all(apply_queues[0].digests()[seq] == apply_queues[1].digests()[seq] for seq in common)
 
 
-def test_wrong_rows_are_rebuilt_before_waiting_entries_are_applied(cluster: Nodes) -> None:  # K60, K90
+def test_wrong_rows_are_rebuilt_before_waiting_entries_are_applied(cluster: Nodes) -> None:  # K13
     ann, pipeline = lagging_follower(cluster, 20)
     PipelineInternals(pipeline).files.database.row_digest ^= 1
     assert len(pipeline.catch_up().commits) == 20
@@ -384,7 +384,7 @@ def test_wrong_rows_are_rebuilt_before_waiting_entries_are_applied(cluster: Node
     assert list(cluster.folder.glob("b/data.db.damaged-*"))
 
 
-def test_waiting_entries_are_published_although_a_full_disk_prevents_a_transaction(cluster: Nodes) -> None:  # K54
+def test_waiting_entries_are_published_although_a_full_disk_prevents_a_transaction(cluster: Nodes) -> None:  # K16
     ann, pipeline = lagging_follower(cluster, 3)
     ann.do(put("note", "large", any="x" * 60_000))
     wait_for(lambda: len(cluster.nodes["b"].apply_queue(PROJECT).peek_many(5)) == 4)
@@ -396,7 +396,7 @@ def test_waiting_entries_are_published_although_a_full_disk_prevents_a_transacti
 
 
 @pytest.mark.parametrize("name", ["log", "data"])
-def test_waiting_entries_are_applied_after_a_full_disk(cluster: Nodes, name: str) -> None:  # K54, K90
+def test_waiting_entries_are_applied_after_a_full_disk(cluster: Nodes, name: str) -> None:  # K16
     ann, pipeline = lagging_follower(cluster, 20)
     inside = PipelineInternals(pipeline)
     connection = inside.entries if name == "log" else inside.rows

@@ -36,7 +36,7 @@ def log_output(form: logs.LogFormat, **more: Any) -> str:
     return stream.getvalue()
 
 
-def test_a_line_is_json_with_the_request_and_the_mutation() -> None:  # W17
+def test_a_line_is_json_with_the_request_and_the_mutation() -> None:
     line = json.loads(log_output("json", mutation="c/1", version=7))
     assert line.pop("at").endswith("Z")
     assert line == {
@@ -45,16 +45,16 @@ def test_a_line_is_json_with_the_request_and_the_mutation() -> None:  # W17
     }  # fmt: skip
 
 
-def test_user_input_cannot_add_a_log_line() -> None:  # W17
+def test_user_input_cannot_add_a_log_line() -> None:
     assert log_output("json", name_="a\nb\u2028c", strange=object()).count("\n") == 1
     assert r"\n" in (output := log_output("rich", path="\n\x1b[2J")) and "\x1b[2J" not in output
 
 
-def test_fields_follow_the_message_at_a_terminal() -> None:  # W17
+def test_fields_follow_the_message_at_a_terminal() -> None:
     assert "mutation committed  mutation=c/1" in log_output("rich", mutation="c/1")
 
 
-def test_an_exception_is_part_of_its_log_line() -> None:  # W17
+def test_an_exception_is_part_of_its_log_line() -> None:
     stream = io.StringIO()
     logs.set_up("json", "INFO", stream)
     try:

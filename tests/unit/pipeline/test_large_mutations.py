@@ -30,7 +30,7 @@ ITEMS = {
 }
 
 
-def test_rows_are_changed_and_deleted_as_fast_as_they_are_inserted(tmp_path: Path) -> None:  # M280
+def test_rows_are_changed_and_deleted_as_fast_as_they_are_inserted(tmp_path: Path) -> None:
     ann = Client(new_pipeline(tmp_path, ITEMS))
 
     def seconds(operations: Sequence[Operation]) -> float:
@@ -53,7 +53,7 @@ def test_rows_are_changed_and_deleted_as_fast_as_they_are_inserted(tmp_path: Pat
     ],
     ids=["base64", "escapes", "names"],
 )
-def test_a_commit_that_browsers_could_not_read_is_rejected(row: dict[str, Value]) -> None:  # M35
+def test_a_commit_that_browsers_could_not_read_is_rejected(row: dict[str, Value]) -> None:  # M15
     with pytest.raises(Rejected, match="the limit is 64 MiB") as rejected:
         check_commit_limits([Change("i", "item", (1,), row, None)])
     assert rejected.value.code == "too_large"

@@ -235,7 +235,7 @@ def test_replaying_the_log_gives_the_same_rows_in_many_more_cases(pair: Pair, se
     play(pair, seed)
 
 
-def test_a_cascade_that_changes_keys_of_its_own_table_is_restated(pair: Pair) -> None:  # M15
+def test_a_cascade_that_changes_keys_of_its_own_table_is_restated(pair: Pair) -> None:  # M1
     pair.do(
         [
             "INSERT INTO t6 VALUES('a', NULL, 1), ('b', 'a', 2), ('c', 'b', 3)",
@@ -246,7 +246,7 @@ def test_a_cascade_that_changes_keys_of_its_own_table_is_restated(pair: Pair) ->
     pair.check()
 
 
-def test_minus_zero_keeps_the_row_digest_correct(pair: Pair) -> None:  # L6
+def test_minus_zero_keeps_the_row_digest_correct(pair: Pair) -> None:
     pair.do(["INSERT INTO t1(id, name, v) VALUES(0, 'a', 1)"])
     pair.do(["UPDATE t1 SET v=-0.0", "UPDATE t1 SET v=7"])
     pair.check()
@@ -257,7 +257,7 @@ def test_a_key_with_a_nul_is_not_its_prefix(pair: Pair) -> None:  # M1
     pair.check()
 
 
-def test_a_log_replayed_from_the_start_gives_the_same_rows(pair: Pair) -> None:  # L7
+def test_a_log_replayed_from_the_start_gives_the_same_rows(pair: Pair) -> None:  # L5
     play(pair, 4711)
     digest = pair.pipeline.row_digest
     position = pair.pipeline.position

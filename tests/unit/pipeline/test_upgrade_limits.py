@@ -29,7 +29,7 @@ COPY = ("CREATE TABLE copy(wide TEXT)", "INSERT INTO copy SELECT a.wide FROM not
 )
 def test_an_upgrade_beyond_a_limit_has_no_effect(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, limit: str, value: float, steps: list[str], message: str
-) -> None:  # Q940
+) -> None:  # Q7
     with closing(new_pipeline(tmp_path)) as pipeline:
         ann = Client(pipeline)
         ann.do(*[insert("note", f"n{number}") for number in range(100)])

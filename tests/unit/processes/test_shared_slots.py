@@ -10,7 +10,7 @@ from sharelite.common.errors import Unavailable
 from sharelite.processes.budget import SharedSlots
 
 
-def test_a_holder_with_many_requests_leaves_slots_for_others() -> None:  # W763
+def test_a_holder_with_many_requests_leaves_slots_for_others() -> None:  # W11
     async def scenario() -> list[str]:
         slots = SharedSlots(2, 1)
         started: list[str] = []
@@ -26,7 +26,7 @@ def test_a_holder_with_many_requests_leaves_slots_for_others() -> None:  # W763
     assert asyncio.run(scenario()) == ["eve", "ann", "bob", "eve", "eve"]
 
 
-def test_a_request_that_waits_too_long_gives_up_its_place() -> None:  # W763
+def test_a_request_that_waits_too_long_gives_up_its_place() -> None:  # W11
     async def scenario() -> None:
         slots = SharedSlots(1, 1)
         async with slots.hold("eve"):

@@ -40,7 +40,7 @@ def run(worker: WorkerProcess, method: str, *arguments: object) -> object:
     return worker.run(method, *arguments, cancelled=threading.Event(), progress_timeout=60.0)
 
 
-def test_starting_a_process_runs_no_python_code_in_a_fork(worker: WorkerProcess) -> None:  # Q295
+def test_starting_a_process_runs_no_python_code_in_a_fork(worker: WorkerProcess) -> None:
     forks: list[str] = []
     os.register_at_fork(before=lambda: forks.append("fork"))
     assert on_loop(worker.ask("echo", "plan")) == "plan"
@@ -48,7 +48,7 @@ def test_starting_a_process_runs_no_python_code_in_a_fork(worker: WorkerProcess)
     assert forks == []
 
 
-def test_the_end_of_a_process_closes_no_file_of_another_thread() -> None:  # Q300
+def test_the_end_of_a_process_closes_no_file_of_another_thread() -> None:
     """A descriptor that is closed twice belongs to another thread the second time."""
     stolen: list[OSError] = []
     over = threading.Event()
@@ -80,7 +80,7 @@ def test_the_end_of_a_process_closes_no_file_of_another_thread() -> None:  # Q30
     assert stolen == []
 
 
-def test_parts_arrive_in_order_before_the_result(worker: WorkerProcess) -> None:  # Q301
+def test_parts_arrive_in_order_before_the_result(worker: WorkerProcess) -> None:
     async def count() -> tuple[list[int], str]:
         with await worker.request("count", 100) as call:
             return [part async for part in call], call.result
@@ -88,7 +88,7 @@ def test_parts_arrive_in_order_before_the_result(worker: WorkerProcess) -> None:
     assert on_loop(count()) == (list(range(100)), "done")
 
 
-def test_errors_keep_their_type_and_fields(worker: WorkerProcess) -> None:  # Q301
+def test_errors_keep_their_type_and_fields(worker: WorkerProcess) -> None:
     with pytest.raises(Damaged) as damaged:
         run(worker, "fail")
     assert (damaged.value.path, damaged.value.why) == ("chunks/ab", "is too short")
@@ -98,12 +98,12 @@ def test_errors_keep_their_type_and_fields(worker: WorkerProcess) -> None:  # Q3
         run(worker, "fail_strangely")
 
 
-def test_large_messages_pass_in_both_directions(worker: WorkerProcess) -> None:  # Q301
+def test_large_messages_pass_in_both_directions(worker: WorkerProcess) -> None:
     content = os.urandom(20 << 20)
     assert run(worker, "echo", content) == content
 
 
-def test_a_process_that_was_killed_is_replaced(worker: WorkerProcess) -> None:  # Q301
+def test_a_process_that_was_killed_is_replaced(worker: WorkerProcess) -> None:
     assert run(worker, "echo", 1) == 1
     first = worker.pid
     with ThreadPoolExecutor(1) as pool:
@@ -117,7 +117,7 @@ def test_a_process_that_was_killed_is_replaced(worker: WorkerProcess) -> None:  
     assert run(worker, "echo", 2) == 2 and worker.pid != first
 
 
-def test_a_process_that_ignores_a_cancellation_is_killed() -> None:  # Q302
+def test_a_process_that_ignores_a_cancellation_is_killed() -> None:
     async def cancel(worker: WorkerProcess) -> None:
         sleeping = asyncio.create_task(worker.ask("sleep", 60.0))
         other = asyncio.create_task(worker.ask("sleep", 60.0))
@@ -130,7 +130,7 @@ def test_a_process_that_ignores_a_cancellation_is_killed() -> None:  # Q302
         on_loop(cancel(worker))
 
 
-def test_a_blocking_call_can_be_cancelled_and_has_a_time_limit(worker: WorkerProcess) -> None:  # Q302
+def test_a_blocking_call_can_be_cancelled_and_has_a_time_limit(worker: WorkerProcess) -> None:
     cancelled = threading.Event()
     threading.Timer(0.3, cancelled.set).start()
     with pytest.raises(Cancelled):
@@ -139,7 +139,7 @@ def test_a_blocking_call_can_be_cancelled_and_has_a_time_limit(worker: WorkerPro
         worker.run("sleep", 60.0, cancelled=threading.Event(), progress_timeout=0.3)
 
 
-def test_an_idle_process_ends() -> None:  # Q302
+def test_an_idle_process_ends() -> None:
     with closing(WorkerProcess("tests.support.echo_process", idle_seconds=0.1)) as worker:
         run(worker, "echo", 1)
         while worker.pid is not None:
@@ -148,24 +148,24 @@ def test_an_idle_process_ends() -> None:  # Q302
 
 
 @pytest.mark.parametrize("method", ["function", "interrupt"])
-def test_an_answer_contains_only_data_and_errors(worker: WorkerProcess, method: str) -> None:  # Q303
+def test_an_answer_contains_only_data_and_errors(worker: WorkerProcess, method: str) -> None:
     with pytest.raises(ProcessEnded, match="an answer may not contain"):
         run(worker, method)
 
 
-def test_a_message_that_is_too_long_ends_the_process() -> None:  # Q303
+def test_a_message_that_is_too_long_ends_the_process() -> None:
     with closing(WorkerProcess("tests.support.echo_process", max_message_bytes=1000)) as worker:
         assert run(worker, "echo", bytes(900)) == bytes(900)
         with pytest.raises(ProcessEnded, match=r"has 1,\d+ bytes, the limit is 1,000"):
             run(worker, "echo", bytes(1000))
 
 
-def test_the_length_of_a_message_is_checked_before_its_content_arrives() -> None:  # Q303
+def test_the_length_of_a_message_is_checked_before_its_content_arrives() -> None:
     with pytest.raises(TooLarge, match="has 4,294,967,295 bytes"):
         next(split_messages(bytearray(b"\xff\xff\xff\xff")))
 
 
-def test_a_request_fails_if_it_or_its_answer_is_too_long(worker: WorkerProcess) -> None:  # Q303
+def test_a_request_fails_if_it_or_its_answer_is_too_long(worker: WorkerProcess) -> None:
     with pytest.raises(TooLarge):
         run(worker, "echo", bytes(MAX_MESSAGE_BYTES))
     with pytest.raises(TooLarge):
@@ -173,7 +173,7 @@ def test_a_request_fails_if_it_or_its_answer_is_too_long(worker: WorkerProcess) 
     assert run(worker, "echo", "alive") == "alive"
 
 
-def test_a_process_cannot_flood_the_server_with_parts(worker: WorkerProcess) -> None:  # Q303
+def test_a_process_cannot_flood_the_server_with_parts(worker: WorkerProcess) -> None:
     async def read_slowly() -> None:
         with await worker.request("flood") as call:
             await anext(call)
@@ -185,7 +185,7 @@ def test_a_process_cannot_flood_the_server_with_parts(worker: WorkerProcess) -> 
         asyncio.run(read_slowly())
 
 
-def test_a_request_that_exits_ends_the_process(worker: WorkerProcess) -> None:  # Q301
+def test_a_request_that_exits_ends_the_process(worker: WorkerProcess) -> None:
     async def exit_beside_another_request() -> None:
         sleeping = asyncio.create_task(worker.ask("sleep", 60.0))
         await asyncio.sleep(1.0)
@@ -197,18 +197,18 @@ def test_a_request_that_exits_ends_the_process(worker: WorkerProcess) -> None:  
     asyncio.run(exit_beside_another_request())
 
 
-def test_log_lines_reach_the_log_of_the_server(worker: WorkerProcess, caplog: pytest.LogCaptureFixture) -> None:  # Q304
+def test_log_lines_reach_the_log_of_the_server(worker: WorkerProcess, caplog: pytest.LogCaptureFixture) -> None:
     run(worker, "log")
     assert caplog.record_tuples == [("sharelite.echo", logging.WARNING, "low on space")]
 
 
-def test_a_process_that_cannot_start_reports_its_exit_status() -> None:  # Q301
+def test_a_process_that_cannot_start_reports_its_exit_status() -> None:
     with closing(WorkerProcess("tests.support.no_such_process")) as worker, pytest.raises(ProcessEnded) as ended:
         run(worker, "echo", 1)
     assert ended.value.status == 1
 
 
-def test_requests_that_wait_for_a_start_leave_threads_to_others(worker: WorkerProcess) -> None:  # Q295
+def test_requests_that_wait_for_a_start_leave_threads_to_others(worker: WorkerProcess) -> None:
     async def start() -> list[str]:
         asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(2))
         done: list[str] = []
@@ -224,7 +224,7 @@ def test_requests_that_wait_for_a_start_leave_threads_to_others(worker: WorkerPr
     assert asyncio.run(start()) == ["other work", *["start"] * 5]
 
 
-def test_the_last_message_of_a_process_arrives_although_it_read_nothing() -> None:  # Q301
+def test_the_last_message_of_a_process_arrives_although_it_read_nothing() -> None:
     process = ChildProcess("tests.support.failing_process")
     received = list[bytes]()
     process.send(frame_message(bytes(20 << 20)))

@@ -112,7 +112,7 @@ def upgraded(before: State, old: Contract, new: Contract) -> State:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_every_version_of_a_random_history_can_be_read(seed: int, tmp_path: Path) -> None:  # H3, H6, H11
+def test_every_version_of_a_random_history_can_be_read(seed: int, tmp_path: Path) -> None:  # H1, H4, H5
     asyncio.run(_random_history(tmp_path, Random(seed)))
 
 

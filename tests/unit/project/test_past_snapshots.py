@@ -12,7 +12,7 @@ from sharelite.project.snapshots import past_snapshots
 from tests.unit.storage.test_snapshots import hash_of, publishing_project
 
 
-def test_a_past_version_has_its_original_bytes(tmp_path: Path) -> None:  # H11
+def test_a_past_version_has_its_original_bytes(tmp_path: Path) -> None:  # H1
     with publishing_project(tmp_path / "here") as here:
         here.write(0, 20)
         then = here.pipeline.position
@@ -21,7 +21,7 @@ def test_a_past_version_has_its_original_bytes(tmp_path: Path) -> None:  # H11
         assert here.publisher.past_snapshots.snapshot(then.version).hash == whole
 
 
-def test_a_project_that_closes_does_not_wait_for_a_past_version(tmp_path: Path) -> None:  # H11
+def test_a_project_that_closes_does_not_wait_for_a_past_version(tmp_path: Path) -> None:  # H1
     with publishing_project(tmp_path / "here") as here:
         here.write(0, 20)
         here.publisher.cancelled.set()
@@ -29,7 +29,7 @@ def test_a_project_that_closes_does_not_wait_for_a_past_version(tmp_path: Path) 
             here.publisher.past_snapshots.snapshot(1)
 
 
-def test_a_past_version_that_takes_too_long_is_rejected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # H11
+def test_a_past_version_that_takes_too_long_is_rejected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # H1
     monkeypatch.setattr(past_snapshots, "WALL_CLOCK_FACTOR", 0.5 / past_snapshots.CPU_SECONDS)
     with publishing_project(tmp_path / "here") as here:
         here.write(0, 20)
@@ -43,7 +43,7 @@ def test_a_past_version_that_takes_too_long_is_rejected(tmp_path: Path, monkeypa
         assert rejected.value.code == "over_budget"
 
 
-def test_damage_found_by_the_process_is_reported_as_damage(tmp_path: Path) -> None:  # H11
+def test_damage_found_by_the_process_is_reported_as_damage(tmp_path: Path) -> None:  # H1
     with publishing_project(tmp_path / "here") as here:
         here.write(0, 20)
         snapshot = here.publish()

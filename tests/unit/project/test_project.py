@@ -56,7 +56,7 @@ def run(folder: Path, scenario: Callable[[Project, Client], Awaitable[T]], repli
     return asyncio.run(main())
 
 
-def test_waiting_mutations_are_committed_together(tmp_path: Path) -> None:  # M26
+def test_waiting_mutations_are_committed_together(tmp_path: Path) -> None:
     async def scenario(project: Project, ann: Client) -> list[Outcome]:
         return await asyncio.gather(*[project.mutate(ann.mutation(put("note", f"n{i}"))) for i in range(100)])
 
@@ -68,7 +68,7 @@ def test_waiting_mutations_are_committed_together(tmp_path: Path) -> None:  # M2
     assert isinstance(entries, int) and entries <= 4
 
 
-def test_the_feed_has_a_commit_before_its_response(tmp_path: Path) -> None:  # M27
+def test_the_feed_has_a_commit_before_its_response(tmp_path: Path) -> None:  # W2
     async def scenario(project: Project, ann: Client) -> None:
         outcome = await project.mutate(ann.mutation(insert("note", "a")))
         frame = project.feed.frame(1)
@@ -77,7 +77,7 @@ def test_the_feed_has_a_commit_before_its_response(tmp_path: Path) -> None:  # M
     run(tmp_path, scenario)
 
 
-def test_the_same_id_sent_twice_at_once_has_one_effect(tmp_path: Path) -> None:  # M18
+def test_the_same_id_sent_twice_at_once_has_one_effect(tmp_path: Path) -> None:  # M3
     async def scenario(project: Project, ann: Client) -> None:
         mutation = ann.mutation(insert("note", "a"))
         answers = await asyncio.gather(project.mutate(mutation), project.mutate(mutation))
@@ -113,7 +113,7 @@ class _PausingReplicator(SingleNode):
         return "committed"
 
 
-def test_a_commit_is_not_read_from_the_log_before_it_is_announced(tmp_path: Path) -> None:  # F3
+def test_a_commit_is_not_read_from_the_log_before_it_is_announced(tmp_path: Path) -> None:  # F2
     paused = _PausingReplicator()
 
     async def scenario(project: Project, ann: Client) -> None:
@@ -135,7 +135,7 @@ def _changed(change: Callable[[dict[str, Any]], None]) -> Contract:
     return Contract.parse(document)
 
 
-def test_an_additive_upgrade_is_a_commit(tmp_path: Path) -> None:  # C50
+def test_an_additive_upgrade_is_a_commit(tmp_path: Path) -> None:  # C7
     wider = _changed(lambda columns: columns.update(colour={"type": "string", "default": "red"}))
 
     async def scenario(project: Project, ann: Client) -> None:
@@ -149,7 +149,7 @@ def test_an_additive_upgrade_is_a_commit(tmp_path: Path) -> None:  # C50
     run(tmp_path, scenario)
 
 
-def test_a_destructive_upgrade_needs_the_flag(tmp_path: Path) -> None:  # C51
+def test_a_destructive_upgrade_needs_the_flag(tmp_path: Path) -> None:  # C10
     narrower = _changed(lambda columns: columns.pop("size"))
 
     async def scenario(project: Project, ann: Client) -> None:
@@ -165,7 +165,7 @@ def test_a_destructive_upgrade_needs_the_flag(tmp_path: Path) -> None:  # C51
     run(tmp_path, scenario)
 
 
-def test_an_upgrade_names_the_values_that_cannot_be_converted(tmp_path: Path) -> None:  # C270
+def test_an_upgrade_names_the_values_that_cannot_be_converted(tmp_path: Path) -> None:  # C12
     retyped = _changed(lambda columns: columns.update(size={"type": "boolean"}))
 
     async def scenario(project: Project, ann: Client) -> None:
@@ -184,7 +184,7 @@ def test_an_upgrade_names_the_values_that_cannot_be_converted(tmp_path: Path) ->
     run(tmp_path, scenario)
 
 
-def test_a_tightened_contract_is_checked_against_existing_rows(tmp_path: Path) -> None:  # C52
+def test_a_tightened_contract_is_checked_against_existing_rows(tmp_path: Path) -> None:  # C9
     tighter = _changed(lambda columns: columns["size"].update(maximum=10, default=1))
 
     async def scenario(project: Project, ann: Client) -> None:
@@ -206,7 +206,7 @@ class _Full(SingleNode):
         return super().replicate(log, records, entry)
 
 
-def test_a_partly_committed_statement_is_not_retried(tmp_path: Path) -> None:  # Q200
+def test_a_partly_committed_statement_is_not_retried(tmp_path: Path) -> None:  # Q4
     async def scenario(project: Project, ann: Client) -> bytes:
         many = {"sql": "INSERT INTO note(id) VALUES (?)", "many": [[f"n{number}"] for number in range(1500)]}
         request = sql_requests.decode(json.dumps({"statements": [many], "transaction": False}))
@@ -216,7 +216,7 @@ def test_a_partly_committed_statement_is_not_retried(tmp_path: Path) -> None:  #
     assert answer["error"]["code"] == "unknown" and "the first 1,000 parameter sets" in answer["error"]["message"]
 
 
-def test_an_error_says_which_table_changes_are_committed(tmp_path: Path) -> None:  # Q200
+def test_an_error_says_which_table_changes_are_committed(tmp_path: Path) -> None:  # Q4
     async def scenario() -> None:
         async with open_project(tmp_path, _Full(), empty_contract()) as (project, _):
             request = SqlRequest(tuple(Statement(f"CREATE TABLE {name}(x)") for name in "ab"))
@@ -242,7 +242,7 @@ class _FailingReplicator(SingleNode):
 
 
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")
-def test_an_io_error_gives_an_unknown_outcome_and_stops_the_project(tmp_path: Path) -> None:  # L9
+def test_an_io_error_gives_an_unknown_outcome_and_stops_the_project(tmp_path: Path) -> None:  # L4
     async def scenario(project: Project, ann: Client) -> None:
         asyncio.get_running_loop().set_exception_handler(lambda loop, context: None)
         with pytest.raises(MutationOutcomeUnknown):

@@ -31,7 +31,7 @@ async def wait_for_start(path: Path) -> None:
 
 def test_a_project_with_stuck_statements_stops_the_transactions_of_others_only_once(
     sources: list[Source],
-) -> None:  # Q221
+) -> None:  # Q7
     async def scenario() -> None:
         async with QueryProcesses(2) as queries:
             with pytest.raises(Rejected, match="time limit"):
@@ -45,7 +45,7 @@ def test_a_project_with_stuck_statements_stops_the_transactions_of_others_only_o
     asyncio.run(scenario())
 
 
-def test_the_reads_of_a_project_take_at_most_half_of_the_processes(sources: list[Source]) -> None:  # Q642
+def test_the_reads_of_a_project_take_at_most_half_of_the_processes(sources: list[Source]) -> None:  # Q8
     async def scenario() -> None:
         async with QueryProcesses(2) as queries:
             reads = [queries.run(sources[0], "", 60, None, process_id) for _ in range(6)]
@@ -55,7 +55,7 @@ def test_the_reads_of_a_project_take_at_most_half_of_the_processes(sources: list
     asyncio.run(scenario())
 
 
-def test_a_long_request_gives_way_and_is_repeated(sources: list[Source], tmp_path: Path) -> None:  # Q643
+def test_a_long_request_gives_way_and_is_repeated(sources: list[Source], tmp_path: Path) -> None:  # Q8
     started = tmp_path / "started"
 
     async def scenario() -> None:
@@ -70,7 +70,7 @@ def test_a_long_request_gives_way_and_is_repeated(sources: list[Source], tmp_pat
     asyncio.run(scenario())
 
 
-def test_a_project_without_a_process_goes_first(sources: list[Source], tmp_path: Path) -> None:  # Q643
+def test_a_project_without_a_process_goes_first(sources: list[Source], tmp_path: Path) -> None:  # Q8
     async def scenario() -> None:
         async with QueryProcesses(1) as queries:
             first = asyncio.create_task(queries.run(sources[0], "", 600, None, stuck_once, tmp_path / "first"))
@@ -87,7 +87,7 @@ def test_a_project_without_a_process_goes_first(sources: list[Source], tmp_path:
     asyncio.run(scenario())
 
 
-def test_a_cancelled_read_that_outlasts_its_project_closes_its_connection(tmp_path: Path) -> None:  # X5
+def test_a_cancelled_read_that_outlasts_its_project_closes_its_connection(tmp_path: Path) -> None:
     """Otherwise it would answer later reads, even from a project that was restored in place."""
     new_pipeline(tmp_path).close()
     queries = Queries()

@@ -1,4 +1,4 @@
-"""Names that later contracts use for other tables and properties (SPEC C608 to C610, M612)."""
+"""Names that later contracts use for other tables and properties (SPEC C11, C13, C14)."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ async def editing(folder: Path, first: Contract) -> AsyncIterator[Editor]:
         yield editor
 
 
-def test_an_old_edit_and_a_rollback_reach_the_renamed_property(tmp_path: Path) -> None:  # C608, C609
+def test_an_old_edit_and_a_rollback_reach_the_renamed_property(tmp_path: Path) -> None:  # C14
     async def run() -> None:
         async with editing(tmp_path, FIRST) as editor:
             first = (await editor.write(put("item", "1", name="first"))).version
@@ -85,7 +85,7 @@ def test_an_old_edit_and_a_rollback_reach_the_renamed_property(tmp_path: Path) -
 
 
 @pytest.mark.parametrize("again", [FIRST, REUSED], ids=["the same contract", "another contract"])
-def test_a_dropped_property_does_not_return_with_its_name(tmp_path: Path, again: Contract) -> None:  # C608, C609
+def test_a_dropped_property_does_not_return_with_its_name(tmp_path: Path, again: Contract) -> None:  # C14
     async def run() -> None:
         async with editing(tmp_path, FIRST) as editor:
             stamp = editor.stamp
@@ -103,7 +103,7 @@ def test_a_dropped_property_does_not_return_with_its_name(tmp_path: Path, again:
     asyncio.run(run())
 
 
-def test_the_version_tells_apart_two_periods_with_one_contract(tmp_path: Path) -> None:  # M612
+def test_the_version_tells_apart_two_periods_with_one_contract(tmp_path: Path) -> None:  # C13
     async def run() -> None:
         async with editing(tmp_path, SWAP[0]) as editor:
             stamp = editor.stamp
@@ -115,7 +115,7 @@ def test_the_version_tells_apart_two_periods_with_one_contract(tmp_path: Path) -
     asyncio.run(run())
 
 
-def test_an_expectation_sees_changes_from_before_a_rename(tmp_path: Path) -> None:  # M9, C608
+def test_an_expectation_sees_changes_from_before_a_rename(tmp_path: Path) -> None:  # M10, C14
     async def run() -> None:
         async with editing(tmp_path, FIRST) as editor:
             unchanged = Expectation("since", "item", ("1",), {}, editor.project.version)
@@ -127,7 +127,7 @@ def test_an_expectation_sees_changes_from_before_a_rename(tmp_path: Path) -> Non
     asyncio.run(run())
 
 
-def test_what_only_a_skipped_version_drops_is_kept(tmp_path: Path) -> None:  # C610
+def test_what_only_a_skipped_version_drops_is_kept(tmp_path: Path) -> None:  # C11
     async def run() -> None:
         async with editing(tmp_path, item(name=TXT, note=TXT)) as editor:
             await editor.write(put("item", "1", name="name", note="note"))
@@ -206,7 +206,7 @@ class Product:
 @pytest.mark.parametrize("skips", [False, True], ids=["every version", "skipped versions"])
 def test_values_stay_with_their_property_through_random_renames(
     tmp_path: Path, seed: int, skips: bool
-) -> None:  # C608, C609, C610
+) -> None:  # C11, C14
     random = Random(seed)
     product = Product(random)
     first = product.cells()

@@ -231,7 +231,7 @@ def test_a_rewritten_table_is_indexed_again(tmp_path: Path) -> None:  # T1
     asyncio.run(scenario())
 
 
-def test_a_long_statement_does_not_block_other_clients(tmp_path: Path) -> None:  # Q8
+def test_a_long_statement_does_not_block_other_clients(tmp_path: Path) -> None:  # Q7
     """Determining whether it uses a search index takes half a second."""
 
     async def scenario() -> None:
@@ -286,7 +286,7 @@ def test_indexes_of_damaged_rows_are_deleted(tmp_path: Path) -> None:  # T1
 
 
 @pytest.mark.parametrize("filler", ["elm ", "树", "é,"])
-def test_a_long_text_is_indexed_in_blocks(tmp_path: Path, filler: str) -> None:  # T3
+def test_a_long_text_is_indexed_in_blocks(tmp_path: Path, filler: str) -> None:  # T2
     text = filler * (3 * BLOCK_BYTES // len(filler.encode()) - 1) + " old oak"
 
     async def scenario() -> None:
@@ -301,7 +301,7 @@ def test_a_long_text_is_indexed_in_blocks(tmp_path: Path, filler: str) -> None: 
     asyncio.run(scenario())
 
 
-def test_defaults_cannot_fill_the_disk_with_indexes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # T940
+def test_defaults_cannot_fill_the_disk_with_indexes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sharelite.project.search.search_file.SPARE_BYTES", 0)
 
     async def scenario() -> None:

@@ -105,7 +105,7 @@ def test_a_written_value_keeps_the_rest_of_a_rich_text(before: str, value: str, 
     assert (stored.value, str(loaded(stored).get("default", type=XmlFragment))) == (value, after)
 
 
-def test_deleted_characters_leave_the_rows_and_earlier_rows_stay() -> None:  # Y620
+def test_deleted_characters_leave_the_rows_and_earlier_rows_stay() -> None:  # Y5
     doc: Doc[Any] = Doc()
     notes = compacted(EMPTY, typed(doc, 0, "Notes"))
     stored = compacted(compacted(notes, typed(doc, 5, " hunter2")), typed(doc, 13, "!"))
@@ -123,7 +123,7 @@ def test_a_large_row_is_not_rewritten_with_the_small_ones() -> None:  # Y2
     assert first.updates[0] in stored.updates and len(stored.updates) < MAX_COMPACTED
 
 
-def test_a_compacted_row_that_was_changed_gets_a_new_id() -> None:  # Y623
+def test_a_compacted_row_that_was_changed_gets_a_new_id() -> None:  # Y1
     (row,) = compacted(EMPTY, typed(Doc(), 0, "one")).updates
     changed = EMPTY._replace(value="two", updates=(row._replace(data=row.data.replace(b"one", b"two")),))
     assert [each.id != row.id for each in compacted(changed).updates] == [True]
@@ -134,12 +134,12 @@ def test_a_compacted_row_that_was_changed_gets_a_new_id() -> None:  # Y623
     [(b"\1\1\2\0\xc4\1\0\1\1\1x\0", "\ufffdx\ufffda!b"), (b"\0\1\1\1\1\1", "\ufffda!b")],
     ids=["insertion", "deletion"],
 )
-def test_an_edit_inside_a_surrogate_pair_spoils_only_that_character(cut: bytes, value: str) -> None:  # Y622
+def test_an_edit_inside_a_surrogate_pair_spoils_only_that_character(cut: bytes, value: str) -> None:  # Y1
     stored = compacted(compacted(EMPTY, typed(Doc(client_id=1), 0, "😀ab")), cut)
     assert compacted(stored, b"\1\1\3\0\xc4\1\2\1\3\1!\0").value == value
 
 
-def test_an_item_beside_a_discarded_one_is_discarded_as_in_yjs() -> None:  # Y6
+def test_an_item_beside_a_discarded_one_is_discarded_as_in_yjs() -> None:  # Y1
     stored = compacted(EMPTY, typed(Doc(client_id=1), 0, "one"))
     assert compacted(stored, b"\1\2\2\0\0\1\xc4\2\0\1\0\1x\0").value == "one"
 
@@ -165,11 +165,11 @@ def nested(depth: int) -> bytes:
         pytest.param(EMPTY, b"\1\3\1\0\4\1\4text\1x\4\1\1m\1y\xc4\1\0\1\1\1z\0", id="neighbours in two roots"),
     ],
 )
-def test_an_update_that_editors_cannot_show_is_deleted(stored: StoredText, update: bytes) -> None:  # Y624
+def test_an_update_that_editors_cannot_show_is_deleted(stored: StoredText, update: bytes) -> None:  # Y6
     assert compacted(stored, update) == stored
 
 
-def test_nesting_up_to_the_limit_and_other_roots_are_kept() -> None:  # Y624
+def test_nesting_up_to_the_limit_and_other_roots_are_kept() -> None:  # Y6
     other: Doc[Any] = Doc({"comments": Map({"a": Map({"b": 1})})})
     stored = compacted(RICH, nested(MAX_DEPTH), other.get_update())
     assert loaded(stored).get("comments", type=Map).to_py() == {"a": {"b": 1}}
@@ -186,7 +186,7 @@ def test_attributes_and_formatting_are_kept() -> None:  # Y2
     assert (stored.value, loaded(stored).get_state()) == ("bold", doc.get_state())
 
 
-def test_an_update_waits_for_the_one_that_it_builds_on() -> None:  # Y5
+def test_an_update_waits_for_the_one_that_it_builds_on() -> None:  # Z1
     doc: Doc[Any] = Doc()
     stored = compacted(EMPTY, typed(doc, 0, "one"))
     first = typed(doc, 3, " two")
@@ -205,7 +205,7 @@ def test_an_update_waits_for_the_one_that_it_builds_on() -> None:  # Y5
         ({"x-sql": {"sharedText": "rich", "unique": True}}, "or unique"),
     ],
 )
-def test_a_shared_text_must_accept_every_text(schema: dict[str, Any], message: str) -> None:  # Y1
+def test_a_shared_text_must_accept_every_text(schema: dict[str, Any], message: str) -> None:  # Y2
     body = {"type": "string", "x-sql": {"sharedText": "plain"}, **schema}
     with pytest.raises(ContractInvalid, match=message):
         Contract.parse({"properties": {"page": {"type": "object", "properties": {"body": body}}}})

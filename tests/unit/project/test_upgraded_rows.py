@@ -1,4 +1,4 @@
-"""Edits and rollbacks across upgrades that store values or change tables by SQL (SPEC C781 to C785)."""
+"""Edits and rollbacks across upgrades that store values or change tables by SQL (SPEC C13, C14, H5)."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ async def redefine(editor: Editor, *statements: str) -> None:
     [SIZED, "ALTER TABLE item ADD size REAL DEFAULT 5", "ALTER TABLE item ADD size REAL NOT NULL DEFAULT 5"],
     ids=["nullable", "DEFAULT", "NOT NULL DEFAULT"],
 )
-def test_rows_from_before_a_new_property_get_its_initial_value(tmp_path: Path, change: Any) -> None:  # C781
+def test_rows_from_before_a_new_property_get_its_initial_value(tmp_path: Path, change: Any) -> None:  # C13
     async def run() -> None:
         async with editing(tmp_path, EMPTY if isinstance(change, str) else FIRST) as editor:
             await redefine(editor, *([CREATE] if isinstance(change, str) else []))
@@ -52,7 +52,7 @@ def test_rows_from_before_a_new_property_get_its_initial_value(tmp_path: Path, c
     asyncio.run(run())
 
 
-def test_a_rollback_keeps_the_time_in_a_new_property(tmp_path: Path) -> None:  # C781
+def test_a_rollback_keeps_the_time_in_a_new_property(tmp_path: Path) -> None:  # C13
     async def run() -> None:
         async with editing(tmp_path, FIRST) as editor:
             first = (await editor.write(insert("item", "1"), insert("item", "2"))).version
@@ -66,7 +66,7 @@ def test_a_rollback_keeps_the_time_in_a_new_property(tmp_path: Path) -> None:  #
 
 
 @pytest.mark.parametrize("size", [5, 7, None])
-def test_a_rollback_resets_a_new_singleton_to_its_defaults(tmp_path: Path, size: int | None) -> None:  # C782
+def test_a_rollback_resets_a_new_singleton_to_its_defaults(tmp_path: Path, size: int | None) -> None:  # H5
     async def run() -> None:
         async with editing(tmp_path, FIRST) as editor:
             first = editor.project.version
@@ -78,7 +78,7 @@ def test_a_rollback_resets_a_new_singleton_to_its_defaults(tmp_path: Path, size:
     asyncio.run(run())
 
 
-def test_an_upsert_stores_nullable_defaults_only_in_a_new_row(tmp_path: Path) -> None:  # C783
+def test_an_upsert_stores_nullable_defaults_only_in_a_new_row(tmp_path: Path) -> None:
     async def run() -> None:
         async with editing(tmp_path, SIZED) as editor:
             await editor.write(put("item", "1"), put("item", "2", size=None), put("item", "2", name="x"))
@@ -87,7 +87,7 @@ def test_an_upsert_stores_nullable_defaults_only_in_a_new_row(tmp_path: Path) ->
     asyncio.run(run())
 
 
-def test_a_server_function_stores_nullable_defaults(tmp_path: Path) -> None:  # C783
+def test_a_server_function_stores_nullable_defaults(tmp_path: Path) -> None:
     def add(transaction: Transaction, args: Any) -> None:
         transaction.insert("item", ("1",), {})
         transaction.insert("item", ("2",), {"size": None})
@@ -98,12 +98,12 @@ def test_a_server_function_stores_nullable_defaults(tmp_path: Path) -> None:  # 
 
 
 @pytest.mark.parametrize(("content", "cells"), [(b"id\n1", {"size": 5}), (b"id,size\n1,", {})])
-def test_a_csv_file_without_the_column_stores_its_nullable_default(content: bytes, cells: Any) -> None:  # C783
+def test_a_csv_file_without_the_column_stores_its_nullable_default(content: bytes, cells: Any) -> None:
     (row,) = read_rows(content, "csv", SIZED, "item", "i", KeyFactory())
     assert row.changes[0][3] == cells
 
 
-def test_rebuild_does_not_move_values_to_a_column_with_their_former_name(tmp_path: Path) -> None:  # Q701
+def test_rebuild_does_not_move_values_to_a_column_with_their_former_name(tmp_path: Path) -> None:  # Q14
     async def run() -> None:
         async with editing(tmp_path, EMPTY) as editor:
             await redefine(editor, CREATE, "ALTER TABLE item RENAME name TO title")
@@ -114,7 +114,7 @@ def test_rebuild_does_not_move_values_to_a_column_with_their_former_name(tmp_pat
     asyncio.run(run())
 
 
-def test_an_edit_for_a_contract_that_the_log_has_lost_is_rejected(tmp_path: Path) -> None:  # C785
+def test_an_edit_for_a_contract_that_the_log_has_lost_is_rejected(tmp_path: Path) -> None:  # C14
     async def run() -> None:
         async with editing(tmp_path, FIRST) as editor:
             rejection = (await editor.write(insert("item", "1", name="x"), stamp=f"{SIZED.hash}@9")).rejection

@@ -1,4 +1,4 @@
-"""Restoring an old version while others keep editing (SPEC H3, H4, H9)."""
+"""Restoring an old version while others keep editing (SPEC H5, H6)."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def _notes(connection: apsw.Connection) -> Any:
     return connection.execute("SELECT id, text, size FROM note ORDER BY id").fetchall()
 
 
-def test_named_versions_can_be_read_during_a_write(tmp_path: Path) -> None:  # H1
+def test_named_versions_can_be_read_during_a_write(tmp_path: Path) -> None:  # H2
     async def scenario(project: Project, ann: Client) -> None:
         created = await project.history.name_version("good", "ann")
         writer = PipelineInternals(project).entries
@@ -58,7 +58,7 @@ def test_named_versions_can_be_read_during_a_write(tmp_path: Path) -> None:  # H
     run(tmp_path, scenario)
 
 
-def test_a_restore_across_rewritten_tables_includes_concurrent_edits(tmp_path: Path) -> None:  # H3
+def test_a_restore_across_rewritten_tables_includes_concurrent_edits(tmp_path: Path) -> None:  # H5
     async def scenario(project: Project, ann: Client) -> None:
         first = await project.mutate(ann.mutation(insert("note", "a", text="one", size=5.0), insert("note", "b")))
         await project.upgrade(_contract(default=13), "ann", lose_data=True)
@@ -74,7 +74,7 @@ def test_a_restore_across_rewritten_tables_includes_concurrent_edits(tmp_path: P
     run(tmp_path, scenario)
 
 
-def test_a_concurrent_contract_change_stops_a_restore(tmp_path: Path) -> None:  # H9
+def test_a_concurrent_contract_change_stops_a_restore(tmp_path: Path) -> None:  # H6
     async def scenario(project: Project, ann: Client) -> None:
         first = await project.mutate(ann.mutation(insert("note", "a", text="one")))
         await project.mutate(ann.mutation(update("note", "a", text="two")))
@@ -87,7 +87,7 @@ def test_a_concurrent_contract_change_stops_a_restore(tmp_path: Path) -> None:  
     run(tmp_path, scenario)
 
 
-def test_a_repeated_restore_returns_its_first_result(tmp_path: Path) -> None:  # H4
+def test_a_repeated_restore_returns_its_first_result(tmp_path: Path) -> None:  # H5
     async def scenario(project: Project, ann: Client) -> None:
         first = await project.mutate(ann.mutation(insert("note", "a", text="one")))
         await project.mutate(ann.mutation(update("note", "a", text="two")))
@@ -98,7 +98,7 @@ def test_a_repeated_restore_returns_its_first_result(tmp_path: Path) -> None:  #
     run(tmp_path, scenario)
 
 
-def test_creating_old_snapshots_leaves_reader_threads_free(tmp_path: Path) -> None:  # H11
+def test_creating_old_snapshots_leaves_reader_threads_free(tmp_path: Path) -> None:  # H1
     async def scenario(project: Project, ann: Client) -> None:
         for text in "abcdef":
             await project.mutate(ann.mutation(put("note", "a", text=text)))
@@ -114,7 +114,7 @@ def test_creating_old_snapshots_leaves_reader_threads_free(tmp_path: Path) -> No
     run(tmp_path, scenario)
 
 
-def test_a_snapshot_of_the_current_version_excludes_later_commits(tmp_path: Path) -> None:  # H11
+def test_a_snapshot_of_the_current_version_excludes_later_commits(tmp_path: Path) -> None:  # H1
     async def scenario(project: Project, ann: Client) -> None:
         late = ann.mutation(put("note", "a"))
         version = project.version
@@ -124,7 +124,7 @@ def test_a_snapshot_of_the_current_version_excludes_later_commits(tmp_path: Path
     run(tmp_path, scenario)
 
 
-def test_the_requested_version_can_be_read_after_a_newer_commit(tmp_path: Path) -> None:  # H11
+def test_the_requested_version_can_be_read_after_a_newer_commit(tmp_path: Path) -> None:  # H1
     async def scenario(project: Project, ann: Client) -> None:
         request = SqlRequest((Statement("SELECT count(*) FROM note"),), at=project.version)
         async with project.exclusive():

@@ -156,7 +156,7 @@ def _write_forever(project: Project, ann: Client, row: str) -> None:
     project.submit(ann.mutation(put("note", row))).add_done_callback(again)
 
 
-def test_an_upgrade_is_not_starved_by_constant_writes(tmp_path: Path) -> None:  # C54
+def test_an_upgrade_is_not_starved_by_constant_writes(tmp_path: Path) -> None:  # C7
     async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         for client in "cd":
             _write_forever(project, Client(ann.pipeline, client * 32), client)
@@ -166,7 +166,7 @@ def test_an_upgrade_is_not_starved_by_constant_writes(tmp_path: Path) -> None:  
     run(tmp_path, scenario)
 
 
-def test_cancelling_the_caller_does_not_cancel_an_upgrade(tmp_path: Path) -> None:  # C54
+def test_cancelling_the_caller_does_not_cancel_an_upgrade(tmp_path: Path) -> None:  # C7
     paused = _PausedReplicator()
 
     async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
@@ -189,7 +189,7 @@ def queue_without_project() -> WriteQueue:
     )
 
 
-def test_a_cancelled_waiter_delays_no_other() -> None:  # C54
+def test_a_cancelled_waiter_delays_no_other() -> None:  # C7
     async def scenario() -> None:
         batches: list[bool] = []
         queue: Any = queue_without_project()
@@ -205,7 +205,7 @@ def test_a_cancelled_waiter_delays_no_other() -> None:  # C54
     asyncio.run(scenario())
 
 
-def test_rows_that_violate_a_new_unique_constraint_are_listed(tmp_path: Path) -> None:  # C52
+def test_rows_that_violate_a_new_unique_constraint_are_listed(tmp_path: Path) -> None:  # C9
     async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         await project.mutate(ann.mutation(insert("note", "a", any="x"), insert("note", "b", any="x")))
         alone = _changed(any={"type": ["string", "number"], "x-sql": {"unique": True}})
@@ -219,7 +219,7 @@ def test_rows_that_violate_a_new_unique_constraint_are_listed(tmp_path: Path) ->
     run(tmp_path, scenario)
 
 
-def test_a_checkpoint_is_not_starved_by_constant_writes(tmp_path: Path) -> None:  # L15
+def test_a_checkpoint_is_not_starved_by_constant_writes(tmp_path: Path) -> None:
     async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         for client in "cd":
             _write_forever(project, Client(ann.pipeline, client * 32), client)
@@ -230,7 +230,7 @@ def test_a_checkpoint_is_not_starved_by_constant_writes(tmp_path: Path) -> None:
     run(tmp_path, scenario)
 
 
-def test_a_checkpoint_waits_for_a_pause(tmp_path: Path) -> None:  # L28
+def test_a_checkpoint_waits_for_a_pause(tmp_path: Path) -> None:
     async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         files.reported_pages = CHECKPOINT_PAGES + 1
         for _ in range(20):
@@ -241,7 +241,7 @@ def test_a_checkpoint_waits_for_a_pause(tmp_path: Path) -> None:  # L28
     run(tmp_path, scenario)
 
 
-def test_a_checkpoint_waits_for_a_running_snapshot(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # I22
+def test_a_checkpoint_waits_for_a_running_snapshot(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sharelite.project.write_queue.CHECKPOINT_IDLE_SECONDS", 0)
     slow = _SlowChunkMaker()
 
@@ -260,7 +260,7 @@ def test_a_checkpoint_waits_for_a_running_snapshot(tmp_path: Path, monkeypatch: 
     run(tmp_path, scenario, chunk_maker=slow)
 
 
-def test_a_closing_project_starts_no_checkpoint(tmp_path: Path) -> None:  # L15
+def test_a_closing_project_starts_no_checkpoint(tmp_path: Path) -> None:
     paused = _PausedReplicator()
 
     async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
@@ -275,7 +275,7 @@ def test_a_closing_project_starts_no_checkpoint(tmp_path: Path) -> None:  # L15
     run(tmp_path, scenario, paused)
 
 
-def test_a_cancelled_caller_does_not_affect_a_retry(tmp_path: Path) -> None:  # M29
+def test_a_cancelled_caller_does_not_affect_a_retry(tmp_path: Path) -> None:  # M3
     async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         mutation = ann.mutation(insert("note", "a"))
         first, second = (asyncio.create_task(project.mutate(mutation)) for _ in range(2))
@@ -286,7 +286,7 @@ def test_a_cancelled_caller_does_not_affect_a_retry(tmp_path: Path) -> None:  # 
     run(tmp_path, scenario)
 
 
-def test_a_pending_result_is_shared_only_with_the_same_user(tmp_path: Path) -> None:  # M19
+def test_a_pending_result_is_shared_only_with_the_same_user(tmp_path: Path) -> None:  # M4
     async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         mutation = ann.mutation(insert("note", "a"))
         stolen_id = Mutation("eve", mutation.body, mutation.id, body_hash=mutation.body_hash)
@@ -324,7 +324,7 @@ class _FullFile(apsw.VFSFile):
 
 
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
-def test_data_db_catches_up_with_the_log_after_a_full_disk(tmp_path: Path) -> None:  # L14
+def test_data_db_catches_up_with_the_log_after_a_full_disk(tmp_path: Path) -> None:  # L3
     disk = _Full("full")
     files = ProjectDatabases(Files("full"), tmp_path, PROJECT)
     pipeline = new_pipeline(tmp_path, files=files)
@@ -341,7 +341,7 @@ def test_data_db_catches_up_with_the_log_after_a_full_disk(tmp_path: Path) -> No
 
 
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
-def test_a_full_disk_does_not_fail_a_committed_schema_change(tmp_path: Path) -> None:  # L14
+def test_a_full_disk_does_not_fail_a_committed_schema_change(tmp_path: Path) -> None:  # L3
     disk = _Full("tables")
     pipeline = new_pipeline(tmp_path, files=ProjectDatabases(Files("tables"), tmp_path, PROJECT))
     wider = copy.deepcopy(SCENE)
@@ -357,7 +357,7 @@ def test_a_full_disk_does_not_fail_a_committed_schema_change(tmp_path: Path) -> 
 
 
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
-def test_a_checkpoint_is_retried_after_a_full_disk(tmp_path: Path) -> None:  # L14
+def test_a_checkpoint_is_retried_after_a_full_disk(tmp_path: Path) -> None:  # L3
     disk = _Full("cramped")
     files = ProjectDatabases(Files("cramped"), tmp_path, PROJECT)
     pipeline = new_pipeline(tmp_path, files=files)
@@ -375,7 +375,7 @@ def test_a_checkpoint_is_retried_after_a_full_disk(tmp_path: Path) -> None:  # L
     pipeline.close()
 
 
-def test_a_reused_id_in_the_same_batch_is_rejected(tmp_path: Path) -> None:  # M19
+def test_a_reused_id_in_the_same_batch_is_rejected(tmp_path: Path) -> None:  # M4
     pipeline = new_pipeline(tmp_path)
     first, other = (Client(pipeline).mutation(insert("note", "a", text=text)) for text in ("one", "two"))
     assert first.id == other.id == MutationId("b" * 32, 1)
@@ -387,7 +387,7 @@ def test_a_reused_id_in_the_same_batch_is_rejected(tmp_path: Path) -> None:  # M
 
 def test_the_counter_of_a_client_survives_many_other_clients(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:  # M20
+) -> None:  # M6
     monkeypatch.setattr("sharelite.sync.mutations.mutation_ids.MAX_CLIENTS", 2)
     pipeline = new_pipeline(tmp_path)
     ann, bob, eve = (Client(pipeline, name * 32) for name in "abe")
@@ -398,7 +398,7 @@ def test_the_counter_of_a_client_survives_many_other_clients(
     pipeline.close()
 
 
-def test_large_mutations_are_split_over_several_batches(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # M34
+def test_large_mutations_are_split_over_several_batches(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sharelite.project.write_queue.MAX_WAITING_BYTES", 25 << 20)
 
     async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
@@ -418,7 +418,7 @@ def test_large_mutations_are_split_over_several_batches(tmp_path: Path, monkeypa
     assert found == (1 + 1 + 3 + 1,)
 
 
-def test_simultaneous_mutations_are_one_batch(tmp_path: Path) -> None:  # M26
+def test_simultaneous_mutations_are_one_batch(tmp_path: Path) -> None:
     async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         answers = [project.submit(ann.mutation(put("note", f"n{number}"))) for number in range(3)]
         assert [answer.version for answer in await asyncio.gather(*answers)] == [2, 3, 4]
@@ -427,7 +427,7 @@ def test_simultaneous_mutations_are_one_batch(tmp_path: Path) -> None:  # M26
     run(tmp_path, scenario)
 
 
-def test_a_push_reports_its_size() -> None:  # M34
+def test_a_push_reports_its_size() -> None:
     raw = '{"type":"push","id":["' + "a" * 32 + '",1],"changes":[["d","note",["x"]]]}'
     assert decode_push(raw, "ann").size == len(raw)
 
@@ -455,7 +455,7 @@ def two_projects(folder: Path, replicator: Any, slots: int = 1) -> Iterator[tupl
 
 def test_a_project_that_waits_for_a_slot_collects_a_larger_batch(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:  # M36
+) -> None:
     monkeypatch.setattr("sharelite.project.write_queue.SLOW_SECONDS", 60.0)
 
     async def results() -> None:
@@ -475,9 +475,7 @@ def test_a_project_that_waits_for_a_slot_collects_a_larger_batch(
     asyncio.run(asyncio.wait_for(results(), 60))
 
 
-def test_a_project_takes_only_one_slot_for_consecutive_batches(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:  # M36
+def test_a_project_takes_only_one_slot_for_consecutive_batches(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sharelite.project.write_queue.SLOW_SECONDS", 60.0)
 
     async def results() -> None:
@@ -499,7 +497,7 @@ def test_a_project_takes_only_one_slot_for_consecutive_batches(
     asyncio.run(asyncio.wait_for(results(), 30))
 
 
-def test_a_slow_batch_does_not_stop_other_projects(tmp_path: Path) -> None:  # M36, K341
+def test_a_slow_batch_does_not_stop_other_projects(tmp_path: Path) -> None:  # W11
     async def results() -> None:
         paused = _PausedReplicator()
         with two_projects(tmp_path, paused) as ((busy, other), clients):
@@ -517,7 +515,7 @@ def test_a_slow_batch_does_not_stop_other_projects(tmp_path: Path) -> None:  # M
 
 def test_a_batch_is_answered_before_other_projects_take_its_slot(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:  # M36
+) -> None:
     monkeypatch.setattr("sharelite.project.write_queue.SLOW_SECONDS", 60.0)
     answered: list[bool] = []
     first: asyncio.Future[Outcome]
@@ -546,7 +544,7 @@ def test_a_batch_is_answered_before_other_projects_take_its_slot(
 
 
 @given(st.integers(1, 3), st.lists(st.tuples(st.booleans(), st.integers(0, 5))))
-def test_slots_are_limited_and_never_idle(most: int, steps: list[tuple[bool, int]]) -> None:  # M36
+def test_slots_are_limited_and_never_idle(most: int, steps: list[tuple[bool, int]]) -> None:
     slots = Slots(most)
     waiting = set[int]()
     holding = set[int]()

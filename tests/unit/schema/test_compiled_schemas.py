@@ -23,7 +23,7 @@ def test_a_cache_drops_the_least_recently_used_values_beyond_its_size() -> None:
     assert [cache.get(key, 4, lambda: "new") for key in (b"a", b"c", b"b", b"huge")] == ["old", "old", "new", "new"]
 
 
-def test_a_schema_that_has_left_the_cache_still_validates(monkeypatch: pytest.MonkeyPatch) -> None:  # C940
+def test_a_schema_that_has_left_the_cache_still_validates(monkeypatch: pytest.MonkeyPatch) -> None:
     cache = SizedCache[Any](100_000)
     monkeypatch.setattr("sharelite.schema.validation.json_schema.COMPILED", cache)
 
@@ -35,7 +35,7 @@ def test_a_schema_that_has_left_the_cache_still_validates(monkeypatch: pytest.Mo
 
 
 @pytest.mark.parametrize(("length", "is_isolated"), [(100, False), (20_000, True)])
-def test_a_long_text_meets_a_lookahead_in_another_process(length: int, is_isolated: bool) -> None:  # C760
+def test_a_long_text_meets_a_lookahead_in_another_process(length: int, is_isolated: bool) -> None:  # C6
     calls = []
 
     def isolate(name: str, seconds: float, function: Callable[..., Any], arguments: tuple[Any, ...]) -> Any:

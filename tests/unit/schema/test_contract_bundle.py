@@ -1,4 +1,4 @@
-"""Contracts in several files (SPEC C19)."""
+"""Contracts in several files (SPEC C2)."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def scene(folder: Path, **properties: Any) -> Path:
     return write(folder / "scene.schema.json", one_table(properties))
 
 
-def test_files_are_bundled_into_a_self_contained_document(folder: Path) -> None:  # C19
+def test_files_are_bundled_into_a_self_contained_document(folder: Path) -> None:  # C2
     path = scene(folder, at={"$ref": "geo/point.json"}, also={"$ref": "geo/point.json#/properties/x"})
     contract = read(path)
     assert contract.name == "scene" and Contract.parse(load(path)).hash == contract.hash
@@ -45,7 +45,7 @@ def test_files_are_bundled_into_a_self_contained_document(folder: Path) -> None:
     assert contract.tables["t"].rules.check_cell("at.c", "red")
 
 
-def test_files_may_refer_to_each_other_and_to_the_first(folder: Path) -> None:  # C19
+def test_files_may_refer_to_each_other_and_to_the_first(folder: Path) -> None:  # C2
     write(folder / "tree.json", {"type": "array", "items": {"$ref": "leaf.json"}})
     leaf = {"sub": {"$ref": "tree.json"}, "id": {"$ref": "scene.schema.json#/$defs/id"}}
     write(folder / "leaf.json", {"type": "object", "properties": leaf})
@@ -56,7 +56,7 @@ def test_files_may_refer_to_each_other_and_to_the_first(folder: Path) -> None:  
     assert [error.pointer for error in wrong] == ["/tree/0/sub/0/id"]
 
 
-def test_a_file_can_be_referenced_by_its_id(folder: Path) -> None:  # C19
+def test_a_file_can_be_referenced_by_its_id(folder: Path) -> None:  # C2
     """Relative references resolve against the file's `$id` if there is no file at that path."""
     base = "https://example.com/schemas"
     write(folder / "parts/name.json", {"$id": f"{base}/name", "type": "string", "maxLength": 3})
@@ -69,7 +69,7 @@ def test_a_file_can_be_referenced_by_its_id(folder: Path) -> None:  # C19
     assert table.rules.check_cell("named", "long")
 
 
-def test_differently_spelled_ids_are_distinct(folder: Path) -> None:  # C19
+def test_differently_spelled_ids_are_distinct(folder: Path) -> None:  # C2
     write(folder / "name.json", {"$id": "https://Example.com/%c3%bc/name", "type": "string"})
     write(folder / "item.json", {"$id": "https://Example.com/%c3%bc/sub/item", "$ref": "../name"})
     assert read(scene(folder, a={"$ref": "https://Example.com/%c3%bc/sub/item"})).tables["t"].types["a"] == "TEXT"
@@ -78,7 +78,7 @@ def test_differently_spelled_ids_are_distinct(folder: Path) -> None:  # C19
             load(scene(folder, a={"$ref": other}))
 
 
-def test_a_symlink_loop_is_reported_as_a_missing_file(folder: Path) -> None:  # C19
+def test_a_symlink_loop_is_reported_as_a_missing_file(folder: Path) -> None:  # C2
     os.symlink("circle.json", folder / "circle.json")
     write(folder / "name.json", {"$id": "https://example.com/name", "type": "string"})
     assert read(scene(folder, a={"$ref": "https://example.com/name"})).tables["t"].types["a"] == "TEXT"
@@ -93,7 +93,7 @@ OUTSIDE = [
 
 
 @pytest.mark.parametrize("ref", OUTSIDE)
-def test_nothing_outside_of_the_folder_is_read(folder: Path, ref: str) -> None:  # C19
+def test_nothing_outside_of_the_folder_is_read(folder: Path, ref: str) -> None:  # C2
     os.symlink(folder.parent / "outside.json", folder / "link.json")
     with pytest.raises(ContractInvalid, match="nothing is fetched|outside the folder") as rejected:
         load(scene(folder, a={"$ref": ref}))
@@ -101,7 +101,7 @@ def test_nothing_outside_of_the_folder_is_read(folder: Path, ref: str) -> None: 
     assert str(folder / "scene.schema.json") in str(rejected.value)
 
 
-def test_an_error_names_its_file(folder: Path) -> None:  # C1, C19
+def test_an_error_names_its_file(folder: Path) -> None:  # C1, C2
     write(folder / "geo/point.json", {"type": "object", "properties": {"a.b": {"type": "string"}}})
     with pytest.raises(ContractInvalid) as rejected:
         read(scene(folder, at={"$ref": "geo/point.json"}, c={"type": "strnig"}))
@@ -114,13 +114,13 @@ def test_an_error_names_its_file(folder: Path) -> None:  # C1, C19
 
 
 @pytest.mark.parametrize("content", [b"", b"{", b"[]", b"\xff", b'{"a":NaN}', b"x" * 3_000_000, b"[" * 200_000])
-def test_an_invalid_schema_file_is_reported_with_its_name(folder: Path, content: bytes) -> None:  # C1, C19
+def test_an_invalid_schema_file_is_reported_with_its_name(folder: Path, content: bytes) -> None:  # C1, C2
     (folder / "bad.json").write_bytes(content)
     with pytest.raises(ContractInvalid, match=r"bad\.json"):
         load(scene(folder, a={"$ref": "bad.json"}))
 
 
-def test_a_missing_referenced_file_is_reported(folder: Path) -> None:  # C19
+def test_a_missing_referenced_file_is_reported(folder: Path) -> None:  # C2
     with pytest.raises(ContractInvalid, match="there is no file"):
         load(scene(folder, a={"$ref": "none.json"}))
     with pytest.raises(ContractInvalid, match="cannot be read"):

@@ -69,7 +69,7 @@ def validation_cases(draw: st.DrawFn) -> Case:
 
 
 @given(validation_cases())
-def test_a_row_is_valid_iff_json_schema_accepts_its_tree(case: Case) -> None:  # C10, C11, C15
+def test_a_row_is_valid_iff_json_schema_accepts_its_tree(case: Case) -> None:  # C4, M11
     contract, row = case
     table = contract.tables["t"]
     schema = contract.document["properties"]["t"]["items"]
@@ -82,7 +82,7 @@ def test_a_row_is_valid_iff_json_schema_accepts_its_tree(case: Case) -> None:  #
 @given(validation_cases(), st.data())
 def test_checking_changed_columns_finds_the_same_errors_as_checking_the_row(
     case: Case, data: st.DataObject
-) -> None:  # C16
+) -> None:  # M11
     contract, row = case
     table = contract.tables["t"]
     after = row | data.draw(rows_of(table))
@@ -97,7 +97,7 @@ def test_checking_changed_columns_finds_the_same_errors_as_checking_the_row(
 
 
 @given(validation_cases())
-def test_a_view_returns_the_same_values_as_the_tree(case: Case) -> None:  # C10, C11
+def test_a_view_returns_the_same_values_as_the_tree(case: Case) -> None:  # C4
     contract, row = case
     table = contract.tables["t"]
     connection = database(contract)
@@ -134,7 +134,7 @@ def upgraded(draw: st.DrawFn) -> Upgraded:
 
 
 @given(upgraded())
-def test_an_upgrade_leads_to_the_tables_of_a_new_project(case: Upgraded) -> None:  # C23, C24, C260
+def test_an_upgrade_leads_to_the_tables_of_a_new_project(case: Upgraded) -> None:  # C8
     old, new, before = case
     connection = database(old)
     for row in before:
@@ -174,7 +174,7 @@ def renamed(schema: dict[str, Any]) -> dict[str, Any]:
 
 
 @given(validation_cases())
-def test_renamed_properties_keep_their_values(case: Case) -> None:  # C23, C300
+def test_renamed_properties_keep_their_values(case: Case) -> None:  # C8, C11
     old, row = case
     connection = database(old)
     insert(connection, "t", row)
@@ -189,7 +189,7 @@ def test_renamed_properties_keep_their_values(case: Case) -> None:  # C23, C300
 
 
 @given(documents(), documents())
-def test_new_properties_rewrite_nothing(one: dict[str, Any], other: dict[str, Any]) -> None:  # C21
+def test_new_properties_rewrite_nothing(one: dict[str, Any], other: dict[str, Any]) -> None:  # C8
     merged = json.loads(json.dumps(one))
     extra = other["properties"]["t"]["items"]["properties"]
     for name, schema in extra.items():
@@ -202,7 +202,7 @@ def test_new_properties_rewrite_nothing(one: dict[str, Any], other: dict[str, An
 
 
 @given(documents())
-def test_an_unchanged_contract_needs_no_upgrade_steps(document: dict[str, Any]) -> None:  # C24
+def test_an_unchanged_contract_needs_no_upgrade_steps(document: dict[str, Any]) -> None:
     contract = Contract.parse(document)
     assert plan(contract, Contract.parse(json.loads(json.dumps(document)))) == Upgrade()
     run_steps(apsw.Connection(":memory:"), create_steps(contract))

@@ -21,7 +21,7 @@ LISTED = sorted(path.stem for path in BAD.glob("*.json"))
 
 
 @pytest.mark.parametrize("name", LISTED)
-def test_a_bad_contract_is_rejected_with_its_location(name: str) -> None:  # C1, C3, C4, C5, C6, C12, C13
+def test_a_bad_contract_is_rejected_with_its_location(name: str) -> None:  # C1, C2, M11, M12
     case = bad(name)
     with pytest.raises(ContractInvalid) as rejected:
         Contract.parse(case["contract"])
@@ -43,7 +43,7 @@ def test_all_contract_errors_are_reported_together() -> None:  # C1
 
 
 @pytest.mark.parametrize("levels", [33, 10_000, 100_000])
-def test_a_contract_that_is_too_deep_is_rejected(levels: int) -> None:  # C2
+def test_a_contract_that_is_too_deep_is_rejected(levels: int) -> None:  # C1
     schema: dict[str, Any] = {"type": "string"}
     for _ in range(levels):
         schema = {"not": schema}
@@ -58,7 +58,7 @@ class Endless(dict[str, Any]):
         return ((f"p{number}", {"type": "string"}) for number in count())
 
 
-def test_a_contract_that_is_too_large_is_not_read_to_its_end() -> None:  # C2
+def test_a_contract_that_is_too_large_is_not_read_to_its_end() -> None:  # C1
     with pytest.raises(ContractInvalid, match="262,144 bytes"):
         Contract.parse(one_table(Endless()) | {"properties": Endless()})
     with pytest.raises(ContractInvalid, match="262,144 bytes"):
@@ -73,7 +73,7 @@ def test_a_contract_is_an_object(value: Any) -> None:  # C1
         Contract.parse(value)
 
 
-def test_nothing_is_fetched_for_a_reference() -> None:  # C3
+def test_nothing_is_fetched_for_a_reference() -> None:  # C2
     with socket.create_server(("127.0.0.1", 0)) as listener:
         listener.setblocking(False)
         remote = f"http://127.0.0.1:{listener.getsockname()[1]}/schema.json"
@@ -88,7 +88,7 @@ def test_nothing_is_fetched_for_a_reference() -> None:  # C3
             listener.accept()
 
 
-def test_extensions_of_other_tools_are_preserved() -> None:  # C4
+def test_extensions_of_other_tools_are_preserved() -> None:
     document = one_table({"a": {"type": "string", "x-component": "text"}})
     contract = Contract.parse(document)
     assert contract.document == document
@@ -107,7 +107,7 @@ def test_extensions_of_other_tools_are_preserved() -> None:  # C4
 )
 def test_a_contract_lists_the_searchable_columns(
     sql: Any, properties: Any, fulltext: tuple[str, ...], spatial: tuple[str, ...]
-) -> None:  # T2
+) -> None:  # C1
     contract = Contract.parse(searched(sql, properties))
     assert (contract.tables["t"].fulltext, contract.tables["t"].spatial) == (fulltext, spatial)
 
@@ -115,7 +115,7 @@ def test_a_contract_lists_the_searchable_columns(
 @pytest.mark.parametrize(
     "sql", [{"fulltext": ["x"]}, {"fulltext": "none"}, {"spatial": ["x"]}, {"spatial": ["x", "a"]}, {"spatial": True}]
 )
-def test_an_index_on_an_unsuitable_property_is_an_error(sql: Any) -> None:  # T2
+def test_an_index_on_an_unsuitable_property_is_an_error(sql: Any) -> None:  # C1
     with pytest.raises(ContractInvalid, match="/properties/t/items/x-sql/(fulltext: fulltext|spatial: spatial): "):
         Contract.parse(searched(sql, {}))
 
@@ -129,14 +129,14 @@ def searched(sql: Any, properties: Any) -> Any:
     return one_table(columns | properties, sql)
 
 
-def test_the_hash_is_that_of_the_canonical_text() -> None:  # C18
+def test_the_hash_is_that_of_the_canonical_text() -> None:
     document = everything().document
     turned = dict(reversed(document.items()))
     assert everything().hash == hashlib.sha256(canonical(document).encode()).hexdigest()
     assert Contract.parse(json.loads(json.dumps(turned, indent=4))).hash == everything().hash
 
 
-def test_a_recursive_value_is_one_column_and_is_checked_to_its_depth() -> None:  # C3, C7
+def test_a_recursive_value_is_one_column_and_is_checked_to_its_depth() -> None:  # C2, C3
     table = everything().tables["person"]
     assert (table.columns["notes"].type, table.columns["notes"].form) == ("TEXT", "json")
     wrong = table.rules.check_cell("notes", '[{"text":"a","answers":[{"text":1}]}]')

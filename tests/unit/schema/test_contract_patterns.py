@@ -1,4 +1,4 @@
-"""The regular expressions that contracts may use (SPEC C5)."""
+"""The regular expressions that contracts may use."""
 
 from __future__ import annotations
 
@@ -47,23 +47,23 @@ def test_a_pattern_is_enforced(pattern: str, good: str, bad: str) -> None:  # C5
 
 
 @pytest.mark.parametrize("pattern", NOT_SUPPORTED, ids=lambda pattern: pattern[:20])
-def test_a_pattern_that_differs_between_engines_is_rejected(pattern: str) -> None:  # C5
+def test_a_pattern_that_differs_between_engines_is_rejected(pattern: str) -> None:  # C1
     with pytest.raises(PatternRejected):
         read_pattern(pattern).compile()
 
 
 @pytest.mark.parametrize("pattern", ["^(a+)+$", "^(a|aa)*$", "^(?=(a+)+$)", "^(?:(?=(a*)*!?)((a*)*)*)*$"])
-def test_a_pattern_that_stalls_a_backtracking_engine_is_harmless(pattern: str) -> None:  # C680
+def test_a_pattern_that_stalls_a_backtracking_engine_is_harmless(pattern: str) -> None:  # C6
     with limit_validation(5):
         assert errors(pattern, "a" * 5000 + "!") == [f"does not match the pattern {pattern}"]
 
 
-def test_the_size_of_a_pattern_limits_the_length_of_a_text() -> None:  # C681
+def test_the_size_of_a_pattern_limits_the_length_of_a_text() -> None:  # C6
     assert errors("(?=a).{997}", "a" * 1000) == []
     assert errors("(?=a).{997}", "a" * 1001) == ["is too long for its pattern, which accepts at most 1000 characters"]
 
 
-def test_matching_stops_when_its_time_is_used_up() -> None:  # C682
+def test_matching_stops_when_its_time_is_used_up() -> None:  # C6
     validator = SchemaValidator({"items": {"not": {"pattern": "^(?=b)(a*)*$"}}}, {})
     with pytest.raises(Rejected, match="took more than 0.01 s"), limit_validation(0.01):
         validator.is_valid(["a" * 5000] * 10_000)

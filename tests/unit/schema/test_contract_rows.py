@@ -47,7 +47,7 @@ STORED: list[tuple[str, Any, Any]] = [
 
 
 @pytest.mark.parametrize(("column", "value", "stored"), STORED)
-def test_a_value_is_stored_in_canonical_form(column: str, value: Any, stored: Any) -> None:  # C7, C10, C14
+def test_a_value_is_stored_in_canonical_form(column: str, value: Any, stored: Any) -> None:  # C3, C4
     (found,) = person().rules.store(KEY, {column: value}).values()
     assert (found, type(found)) == (stored, type(stored))
     assert str(found) == str(stored)  # distinguishes 0.0 from -0.0
@@ -86,7 +86,7 @@ REJECTED: list[tuple[str, Any, str]] = [
 @pytest.mark.parametrize(("column", "value", "why"), REJECTED, ids=range(len(REJECTED)))
 def test_a_value_of_another_type_is_rejected_with_its_pointer(
     column: str, value: Any, why: str
-) -> None:  # C12, C14, C17
+) -> None:  # M11, M14, C3
     with pytest.raises(Rejected) as rejected:
         person().rules.store(KEY, {"country": "FR", "name": "x", column: value})
     (error,) = rejected.value.errors
@@ -95,7 +95,7 @@ def test_a_value_of_another_type_is_rejected_with_its_pointer(
     assert len(str(rejected.value)) < 500
 
 
-def test_all_values_that_cannot_be_stored_are_reported() -> None:  # C17
+def test_all_values_that_cannot_be_stored_are_reported() -> None:  # M14
     with pytest.raises(Rejected) as rejected:
         person().rules.store(KEY, {"age": "x", "address.street": 1, "name": "fine", "height": None})
     assert [error.pointer for error in rejected.value.errors] == ["/age", "/address/street"]
@@ -105,18 +105,18 @@ WRONG_KEYS = [(), ("FR",), ("FR", 1, 2), ("FR", None), ("FR", "1"), ("F\0", 1), 
 
 
 @pytest.mark.parametrize("key", WRONG_KEYS)
-def test_a_key_needs_the_right_number_and_types_of_values(key: tuple[Any, ...]) -> None:  # C12
+def test_a_key_needs_the_right_number_and_types_of_values(key: tuple[Any, ...]) -> None:  # M11
     with pytest.raises(Rejected) as rejected:
         person().rules.store_key(key)
     assert rejected.value.code == "invalid"
 
 
-def test_a_key_is_stored_like_its_columns() -> None:  # C12
+def test_a_key_is_stored_like_its_columns() -> None:  # M11
     assert person().rules.store_key(["FR", 1.0]) == ("FR", 1)
     assert everything().tables["settings"].rules.store_key([1]) == (1,)
 
 
-def test_a_missing_property_is_reported_with_its_pointer() -> None:  # C17
+def test_a_missing_property_is_reported_with_its_pointer() -> None:  # M14
     errors = person().rules.check({"country": "FR", "number": 1, "name": "x", "address.city": "Rome"}, None)
     assert [error.pointer for error in errors] == ["/address/street"]
     errors = person().rules.check({"country": "FR", "number": 1, "name": "x", "kind": "b"}, None)
@@ -125,17 +125,17 @@ def test_a_missing_property_is_reported_with_its_pointer() -> None:  # C17
     assert [error.pointer for error in errors] == ["/name", "/address/geo/lon"]
 
 
-def test_an_error_inside_a_json_value_has_a_pointer() -> None:  # C17
+def test_an_error_inside_a_json_value_has_a_pointer() -> None:  # M14
     row: Row = {"country": "FR", "number": 1, "name": "x", "meta": '{"a/b":[]}'}
     assert [error.pointer for error in person().rules.check(row, None)] == ["/meta/a~1b"]
 
 
-def test_an_error_quotes_the_original_pattern() -> None:  # C5, C17
+def test_an_error_quotes_the_original_pattern() -> None:  # M14
     (error,) = person().rules.check({"country": "fr", "number": 1, "name": "x"}, None)
     assert error.message == "does not match the pattern ^[A-Z]{2}$"
 
 
-def test_rows_written_by_sql_are_validated_like_other_rows() -> None:  # C15
+def test_rows_written_by_sql_are_validated_like_other_rows() -> None:  # M11
     row: Row = {"country": "FR", "number": 1, "name": "x"}
     assert person().rules.check(row | {"height": 1.75, "active": 1}, None) == ()
     assert [error.pointer for error in person().rules.check(row | {"active": 2}, None)] == ["/active"]
@@ -144,7 +144,7 @@ def test_rows_written_by_sql_are_validated_like_other_rows() -> None:  # C15
     assert [error.message for error in person().rules.check(row | {"name": "x" * 100_000}, None)][0].endswith("...")
 
 
-def test_keys_written_by_sql_are_validated() -> None:  # C9, C12
+def test_keys_written_by_sql_are_validated() -> None:  # C3, M11
     assert [error.pointer for error in everything().tables["settings"].rules.check({"_id": 2}, None)] == ["/_id"]
     row: Row = {"country": "FR", "number": 1, "name": "x"}
     assert [error.pointer for error in person().rules.check(row | {"number": 0}, None)] == ["/number"]
@@ -153,7 +153,7 @@ def test_keys_written_by_sql_are_validated() -> None:  # C9, C12
     assert [error.pointer for error in errors] == ["/_parent.country", "/code"]
 
 
-def test_one_changed_property_of_many_needs_that_column_only() -> None:  # C16
+def test_one_changed_property_of_many_needs_that_column_only() -> None:  # M11
     table = contract("contracts/annotation.schema.json").tables["annotation"]
     changed = frozenset({"text.font.size"})
     assert table.rules.columns_needed(changed) == changed
@@ -162,7 +162,7 @@ def test_one_changed_property_of_many_needs_that_column_only() -> None:  # C16
     assert [error.pointer for error in table.rules.check({"name": None}, {"name"})] == ["/name"]
 
 
-def test_a_property_under_a_condition_needs_the_whole_row() -> None:  # C16
+def test_a_property_under_a_condition_needs_the_whole_row() -> None:  # M11
     assert person().rules.columns_needed({"age"}) is None
     assert everything().tables["person.children"].rules.columns_needed({"age"}) == {"age"}
     counted = {"type": "object", "properties": {"a": {"type": "string"}}, "minProperties": 0}

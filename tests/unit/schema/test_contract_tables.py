@@ -15,11 +15,11 @@ from sharelite.schema.tables.table_ddl import create_steps, singletons
 from tests.support.contract_files import contract, database, everything, insert, one_table, rows
 
 
-def test_the_steps_are_the_same_for_the_same_contract() -> None:  # C24
+def test_the_steps_are_the_same_for_the_same_contract() -> None:
     assert create_steps(everything()) == create_steps(Contract.parse(everything().document))
 
 
-def test_types_follow_the_contract() -> None:  # C7
+def test_types_follow_the_contract() -> None:  # C3
     types = everything().tables["person"].types
     expected = {
         "name": "TEXT", "age": "INTEGER", "height": "REAL", "active": "INTEGER", "mark": "ANY", "size": "ANY",
@@ -28,7 +28,7 @@ def test_types_follow_the_contract() -> None:  # C7
     assert {name: types[name] for name in expected} == expected
 
 
-def test_a_list_in_a_list_has_the_keys_of_both_parents() -> None:  # C8
+def test_a_list_in_a_list_has_the_keys_of_both_parents() -> None:  # C3
     tables = everything().tables
     assert tables["person.children"].key == ("_parent.country", "_parent.number", "code")
     assert tables["person.children.toys"].key == (
@@ -39,7 +39,7 @@ def test_a_list_in_a_list_has_the_keys_of_both_parents() -> None:  # C8
     assert all(table.parent is None or names.index(table.parent) < names.index(name) for name, table in tables.items())
 
 
-def test_nested_rows_are_deleted_with_their_parent() -> None:  # C8
+def test_nested_rows_are_deleted_with_their_parent() -> None:  # C3
     connection = database(everything())
     connection.execute("PRAGMA foreign_keys=ON").fetchall()
     insert(connection, "person", {"country": "FR", "number": 1, "name": "x"})
@@ -50,14 +50,14 @@ def test_nested_rows_are_deleted_with_their_parent() -> None:  # C8
     assert rows(connection, "person.children.toys") == []
 
 
-def test_a_singleton_has_its_row_from_the_start() -> None:  # C9
+def test_a_singleton_has_its_row_from_the_start() -> None:  # C3
     assert singletons(everything()) == [Change("i", "settings", (1,), {}, None)]
     (row,) = rows(database(everything()), "settings_full")
     values = (row["_id"], row["name"], row["theme.dark"], row["theme.scale"], row["tags"])
     assert values == (1, "New", 0, 1.0, '["a","b"]')
 
 
-def test_the_view_shows_defaults_and_leaves_absent_objects_absent() -> None:  # C10, C11
+def test_the_view_shows_defaults_and_leaves_absent_objects_absent() -> None:  # C4
     connection = database(everything())
     insert(connection, "person", {"country": "FR", "number": 1, "name": "x"})
     insert(connection, "person", {"country": "FR", "number": 2, "name": "y", "address.street": "Rue", "kind": "c"})
@@ -66,7 +66,7 @@ def test_the_view_shows_defaults_and_leaves_absent_objects_absent() -> None:  # 
     assert (one["address.city"], two["address.city"], two["kind"]) == (None, "Paris", "c")
 
 
-def test_references_are_enforced_at_the_end_and_indexed() -> None:  # C13
+def test_references_are_enforced_at_the_end_and_indexed() -> None:  # M12
     connection = database(everything())
     connection.execute("PRAGMA foreign_keys=ON").fetchall()
     with connection:
@@ -80,7 +80,7 @@ def test_references_are_enforced_at_the_end_and_indexed() -> None:  # C13
     assert "_index.team(above)" in str(plan)
 
 
-def test_a_unique_constraint_covers_its_columns_together() -> None:  # C13
+def test_a_unique_constraint_covers_its_columns_together() -> None:  # M12
     table = everything().tables["person"]
     assert set(table.unique) == {("email",), ("name", "address.street")}
     connection = database(everything())
@@ -90,7 +90,7 @@ def test_a_unique_constraint_covers_its_columns_together() -> None:  # C13
         insert(connection, "person", {"country": "FR", "number": 3, "name": "x", "address.street": "b"})
 
 
-def test_list_and_table_limits_are_checked_by_count() -> None:  # C8
+def test_list_and_table_limits_are_checked_by_count() -> None:  # C3
     (limit,) = everything().tables["person"].lists
     assert (limit.table, limit.columns) == ("person.children", ("_parent.country", "_parent.number"))
     assert (limit.minimum, limit.maximum) == (0, 3)
@@ -99,7 +99,7 @@ def test_list_and_table_limits_are_checked_by_count() -> None:  # C8
     assert Contract.parse(document).tables["t"].length == (0, 7)
 
 
-def test_names_and_defaults_with_special_characters_are_quoted() -> None:  # C6, C10
+def test_names_and_defaults_with_special_characters_are_quoted() -> None:  # C1, C4
     name = 'select "x"; --'
     default = 'it\'s \0 "so"\n'
     created = Contract.parse(one_table({name: {"type": "string", "default": default}}))
@@ -109,12 +109,12 @@ def test_names_and_defaults_with_special_characters_are_quoted() -> None:  # C6,
 
 
 @pytest.mark.parametrize("value", [None, 1, -(2**63), 1.5, 1e-7, 1e300, "", "'", "a\0b", "\0", b"", b"\0\xff'"])
-def test_a_literal_evaluates_to_its_value(value: object) -> None:  # C24
+def test_a_literal_evaluates_to_its_value(value: object) -> None:
     found = apsw.Connection(":memory:").execute(f"SELECT {literal(value)}").get  # type: ignore[arg-type]
     assert (found, type(found)) == (value, type(value))
 
 
-def test_a_thousand_properties_make_a_table_and_a_view() -> None:  # C7
+def test_a_thousand_properties_make_a_table_and_a_view() -> None:  # C3
     leaf = {"type": "string", "default": "x"}
     groups = {
         f"g{group}": {"type": "object", "required": ["r"], "properties": {"r": {"type": "string"}}
@@ -134,7 +134,7 @@ def test_more_columns_than_sqlite_allows_are_rejected_early() -> None:  # C1
 
 
 @pytest.mark.parametrize("wrap", [lambda part: part, lambda part: {"type": "array", "items": part}])
-def test_references_that_multiply_properties_are_rejected_at_once(wrap: Any) -> None:  # C2
+def test_references_that_multiply_properties_are_rejected_at_once(wrap: Any) -> None:  # C1
     twice = [{"$ref": f"#/$defs/d{number}"} for number in range(30)]
     parts = {f"d{n + 1}": wrap({"type": "object", "properties": {"a": two, "b": two}}) for n, two in enumerate(twice)}
     document = {**one_table({"part": {"$ref": "#/$defs/d30"}}), "$defs": {"d0": {"type": "string"}, **parts}}
@@ -142,7 +142,7 @@ def test_references_that_multiply_properties_are_rejected_at_once(wrap: Any) -> 
         Contract.parse(document)
 
 
-def test_the_demo_contract_has_more_than_a_hundred_properties_in_nested_objects() -> None:  # C7
+def test_the_demo_contract_has_more_than_a_hundred_properties_in_nested_objects() -> None:  # C3
     table = contract("contracts/annotation.schema.json").tables["annotation"]
     assert len(table.properties) > 100
     assert {len(column.path) for column in table.properties} >= {1, 2, 3}

@@ -1,4 +1,4 @@
-"""Trees become rows and rows the same trees. The client's tests use the same vectors (SPEC C20)."""
+"""Trees become rows and rows the same trees. The client's tests use the same vectors (SPEC C3)."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def on_the_wire(row: Row) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("case", TREES, ids=lambda case: case["name"])
-def test_a_tree_becomes_the_expected_rows(case: dict[str, Any]) -> None:  # C7, C8, C10, C20
+def test_a_tree_becomes_the_expected_rows(case: dict[str, Any]) -> None:  # C3, C4
     found = {name: [on_the_wire(row) for row in rows] for name, rows in flat(case).items()}
     assert found == case["rows"]
 
@@ -48,7 +48,7 @@ def stored_rows(connection: apsw.Connection, table: Table) -> list[Row]:
 
 
 @pytest.mark.parametrize("case", TREES, ids=lambda case: case["name"])
-def test_stored_rows_show_the_tree_with_its_defaults(case: dict[str, Any]) -> None:  # C8, C10, C11, C20
+def test_stored_rows_show_the_tree_with_its_defaults(case: dict[str, Any]) -> None:  # C3, C4
     created = contract(case["contract"])
     connection = database(created)
     for name, found in flat(case).items():
@@ -62,12 +62,12 @@ def test_stored_rows_show_the_tree_with_its_defaults(case: dict[str, Any]) -> No
 
 
 @pytest.mark.parametrize("case", CHECKS, ids=lambda case: case["name"])
-def test_rows_have_the_expected_validation_errors(case: dict[str, Any]) -> None:  # C15, C17
+def test_rows_have_the_expected_validation_errors(case: dict[str, Any]) -> None:  # M11, M14
     table = contract(case["contract"]).tables[case["table"]]
     assert sorted({str(error.pointer) for error in table.rules.check(case["row"], None)}) == case["pointers"]
 
 
-def test_all_invalid_values_of_a_tree_are_reported_with_pointers() -> None:  # C20
+def test_all_invalid_values_of_a_tree_are_reported_with_pointers() -> None:  # C3
     tree = {
         "country": "FR", "number": 1, "name": 3, "nothing": 1, "address": "x", "photo": "?",
         "children": [{"code": "a", "toys": [{"what": "x"}, 3, {"what": 5}]}, {"place": "a"}],
@@ -79,13 +79,13 @@ def test_all_invalid_values_of_a_tree_are_reported_with_pointers() -> None:  # C
     assert [error.pointer for error in rejected.value.errors] == [*row, *items, "/children/1/code"]
 
 
-def test_items_keep_their_id_or_get_a_new_one() -> None:  # C8, C20
+def test_items_keep_their_id_or_get_a_new_one() -> None:  # C3
     tree = {"motto": None, "recent": [{"path": "a"}, {"_id": "mine", "path": "b"}]}
     found = flatten(everything().tables, "settings", tree, iter(["new"]).__next__)["settings.recent"]
     assert [(row["_id"], row["_order"]) for row in found] == [("new", "a0"), ("mine", "a1")]
 
 
-def test_the_order_of_a_new_list_is_that_of_the_npm_package() -> None:  # C20
+def test_the_order_of_a_new_list_is_that_of_the_npm_package() -> None:  # C3
     orders = first_orders(4000)
     assert [orders[at] for at in (0, 1, 61, 62, 63, 3905, 3906)] == ["a0", "a1", "az", "b00", "b01", "bzz", "c000"]
     assert orders == sorted(orders)

@@ -1,4 +1,4 @@
-"""The TypeScript types that `npx sharelite types` generates (SPEC C26)."""
+"""The TypeScript types that `npx sharelite types` generates (SPEC G1)."""
 
 from __future__ import annotations
 
@@ -26,26 +26,26 @@ def declared(name: str) -> str:
     return types(EVERYTHING).split(f"export interface {name} {{\n")[1].split("\n}")[0]
 
 
-def test_a_property_that_always_has_a_value_is_not_optional() -> None:  # C26
+def test_a_property_that_always_has_a_value_is_not_optional() -> None:  # G1
     lines = [line.strip() for line in declared("Person").splitlines()]
     expected = ["name: string;", "title: string | null;", "nick?: string;", "height: number;", "active: boolean;"]
     expected += ['kind: "a" | "b" | "c";', "age?: number;", "mark: boolean | string;", "address?: {", "work: {"]
     assert [line for line in expected if line not in lines] == []
 
 
-def test_lists_are_arrays_of_their_own_types() -> None:  # C26
+def test_lists_are_arrays_of_their_own_types() -> None:  # G1
     assert "children: PersonChildren[];" in declared("Person")
     assert "toys: PersonChildrenToys[];" in declared("PersonChildren")
     assert "_id: string;" in declared("PersonChildrenToys")
     assert "settings: Settings;" in declared("Project") and "person: Person[];" in declared("Project")
 
 
-def test_json_values_have_their_shape() -> None:  # C26
+def test_json_values_have_their_shape() -> None:  # G1
     assert "pair?: [number?, string?];" in declared("Person")
     assert "meta?: { [property: string]: string | number };" in declared("Person")
 
 
-def test_generated_types_compile(tmp_path: Path) -> None:  # C26
+def test_generated_types_compile(tmp_path: Path) -> None:  # G1
     paths = [*CONTRACTS.glob("*.schema.json"), EVERYTHING]
     files = [tmp_path / f"{path.stem}.ts" for path in paths]
     for path, file in zip(paths, files, strict=True):
@@ -65,7 +65,7 @@ def test_generated_types_compile(tmp_path: Path) -> None:  # C26
     assert (done.returncode, done.stdout) == (0, "")
 
 
-def test_references_to_other_files_are_followed(tmp_path: Path) -> None:  # C26
+def test_references_to_other_files_are_followed(tmp_path: Path) -> None:  # G1
     (tmp_path / "parts").mkdir()
     (tmp_path / "parts/a & b.json").write_text('{"$defs":{"day":{"type":["string","number"],"enum":["mo","tu",3.0]}}}')
     day = {"$ref": "parts/a%20%26%20b.json#/$defs/day", "description": " when\n it */ is", "default": 3.0}

@@ -90,7 +90,7 @@ ADDITIVE: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
 
 
 @pytest.mark.parametrize("case", ADDITIVE)
-def test_adding_or_loosening_is_additive_and_copies_nothing(case: str) -> None:  # C21
+def test_adding_or_loosening_is_additive_and_copies_nothing(case: str) -> None:  # C8
     planned, after = upgrade(*ADDITIVE[case], {"id": "k"})
     assert (planned.reasons, planned.losses) == ([], ())
     assert not any(step.startswith(("INSERT", "DROP TABLE")) for step in planned.steps)
@@ -98,7 +98,7 @@ def test_adding_or_loosening_is_additive_and_copies_nothing(case: str) -> None: 
 
 
 @pytest.mark.parametrize("after", [("b", "a"), ("new", "a", "b"), ("a", "new", "b"), ("a", "b", "new")])
-def test_columns_are_in_the_order_of_the_contract(after: tuple[str, ...]) -> None:  # C260
+def test_columns_are_in_the_order_of_the_contract(after: tuple[str, ...]) -> None:  # C8
     properties = {name: TXT for name in after}
     planned, rows = upgrade(t({"a": TXT, "b": TXT}), {**t(properties), "title": "T"}, {"id": "k", "a": "1", "b": "2"})
     assert (planned.reasons, planned.losses) == ([], ())
@@ -114,7 +114,7 @@ LOSING: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
 
 
 @pytest.mark.parametrize("case", LOSING)
-def test_only_values_that_exist_can_be_lost(case: str) -> None:  # C22
+def test_only_values_that_exist_can_be_lost(case: str) -> None:  # C10
     old, new, reason = LOSING[case]
     planned = plan(Contract.parse(old), Contract.parse(new))
     connection = database(Contract.parse(old))
@@ -136,7 +136,7 @@ COPYING: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
 
 
 @pytest.mark.parametrize("case", COPYING)
-def test_copied_rows_keep_their_values(case: str) -> None:  # C22, C23
+def test_copied_rows_keep_their_values(case: str) -> None:  # C8, C10
     old, new = COPYING[case]
     planned, after = upgrade(old, new, {"id": "k", "a": 1})
     assert (planned.reasons, planned.losses) == ([], ())
@@ -183,13 +183,13 @@ STRICTER: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
 
 
 @pytest.mark.parametrize("case", STRICTER)
-def test_existing_rows_are_checked_if_they_may_be_invalid(case: str) -> None:  # C22, C52
+def test_existing_rows_are_checked_if_they_may_be_invalid(case: str) -> None:  # C9, C10
     old, new = map(Contract.parse, STRICTER[case])
     planned = plan(old, new)
     assert "t" in planned.to_check or any(step.startswith("CREATE UNIQUE INDEX") for step in planned.steps)
 
 
-def test_rows_keep_their_values_when_a_default_changes() -> None:  # C22, C23
+def test_rows_keep_their_values_when_a_default_changes() -> None:  # C8, C10
     old = t({"a": {**INT, "default": 1}, "b": {**INT, "default": 1}, "c": INT})
     new = t({"a": {**INT, "default": 2}, "b": INT, "c": {**INT, "default": 5}})
     before: list[Row] = [{"id": "k"}, {"id": "l", "a": 2, "b": 3, "c": 5}]
@@ -235,7 +235,7 @@ CONVERTED: list[tuple[dict[str, Any], dict[str, Any], dict[Any, Any]]] = [
 @pytest.mark.parametrize(("old", "new", "values"), CONVERTED)
 def test_values_are_converted_where_nothing_is_lost(
     old: dict[str, Any], new: dict[str, Any], values: dict[Any, Any]
-) -> None:  # C270
+) -> None:  # C12
     before: list[Row] = [{"id": str(number), "a": value} for number, value in enumerate(values)]
     planned, after = upgrade(t({"a": old}), t({"a": new}), *before)
     assert [repr(row["a"]) for row in after] == [repr(value) for value in values.values()]
@@ -247,13 +247,13 @@ def test_values_are_converted_where_nothing_is_lost(
     assert lost == [value for value, now in values.items() if now is None]
 
 
-def test_a_new_singleton_gets_its_row() -> None:  # C9, C21
+def test_a_new_singleton_gets_its_row() -> None:  # C3, C8
     single = {"type": "object", "properties": {"a": {**TXT, "default": "x"}}}
     planned = plan(Contract.parse(t({})), Contract.parse(changed(t({}), s=single)))
     assert [(change.op, change.table, change.key) for change in planned.changes] == [("i", "s", (1,))]
 
 
-def test_a_rewritten_parent_keeps_its_nested_rows() -> None:  # C23
+def test_a_rewritten_parent_keeps_its_nested_rows() -> None:  # C8
     nested = {"type": "array", "items": {"type": "object", "properties": {"x": NUM}}}
     old = t({"a": TXT, "l": nested})
     new = t({"a": INT, "l": nested})
@@ -269,7 +269,7 @@ def test_a_rewritten_parent_keeps_its_nested_rows() -> None:  # C23
     assert connection.execute('PRAGMA foreign_key_list("t.l")').fetchall()[0][2] == "t"
 
 
-def test_a_new_time_default_gives_existing_rows_the_time_of_the_upgrade() -> None:  # C21, C23, C24
+def test_a_new_time_default_gives_existing_rows_the_time_of_the_upgrade() -> None:  # C8
     made = {"made": {**TXT, "x-sql": {"initial": {"now": "timestamp"}}}}
     for more in ({}, {"a": INT}):  # A table that is rebuilt for another reason.
         planned, after = upgrade(t({"a": TXT}), t({"a": TXT, **made, **more}), {"id": "k"})
@@ -280,7 +280,7 @@ def test_a_new_time_default_gives_existing_rows_the_time_of_the_upgrade() -> Non
     assert plan(Contract.parse(t({})), Contract.parse(t(made, required=["id", "made"]))).to_check == {"t": ["made"]}
 
 
-def test_a_generated_key_is_not_reused_after_an_upgrade() -> None:  # C23, Q18
+def test_a_generated_key_is_not_reused_after_an_upgrade() -> None:  # C8
     def counted(**sql: Any) -> Contract:
         rows = {"type": "object", "properties": {"id": INT, "a": {**TXT, "x-sql": sql}}}
         table = {"type": "array", "x-sql": {"autoincrement": True}, "items": rows}
@@ -317,7 +317,7 @@ MOVED: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
 
 
 @pytest.mark.parametrize("case", MOVED)
-def test_a_name_can_be_taken_over(case: str) -> None:  # C23
+def test_a_name_can_be_taken_over(case: str) -> None:  # C8
     one, other = map(Contract.parse, MOVED[case])
     connection = database(one)
     run_steps(connection, plan(one, other).steps)
@@ -325,7 +325,7 @@ def test_a_name_can_be_taken_over(case: str) -> None:  # C23
     assert connection.execute(names).fetchall() == database(other).execute(names).fetchall()
 
 
-def test_all_tables_can_be_dropped_and_added_again() -> None:  # C23
+def test_all_tables_can_be_dropped_and_added_again() -> None:  # C8
     nothing = Contract.parse(t({}))
     whole = everything()
     connection = database(whole)
@@ -353,26 +353,26 @@ SAVEPOINT "x"
 
 
 @pytest.mark.parametrize("sql", FORBIDDEN, ids=lambda sql: sql[:40])
-def test_other_statements_are_not_run(sql: str) -> None:  # C24
+def test_other_statements_are_not_run(sql: str) -> None:
     connection = database(everything())
     connection.execute('CREATE TABLE "_sharelite"("id")')
     with pytest.raises((apsw.AuthError, apsw.SQLError), match="not authorized|prohibited"):
         run_steps(connection, [sql])
 
 
-def test_an_empty_list_becomes_a_missing_value() -> None:  # C270
+def test_an_empty_list_becomes_a_missing_value() -> None:  # C12
     planned, after = upgrade(t({"a": LIST}), t({"a": TXT}), {"id": "k", "a": "[]"})
     connection = database(Contract.parse(t({"a": LIST})))
     insert(connection, "t", {"id": "k", "a": "[]"})
     assert (after, lost_values(connection, planned.losses)) == ([{"id": "k", "a": None}], ([], []))
 
 
-def test_the_same_contract_needs_no_step() -> None:  # C18, C21
+def test_the_same_contract_needs_no_step() -> None:  # C8
     again = Contract.parse(json.loads(json.dumps(everything().document)))
     assert plan(everything(), again) == Upgrade()
 
 
-def test_the_row_digest_is_computed_again_only_if_steps_change_cells() -> None:  # L6
+def test_the_row_digest_is_computed_again_only_if_steps_change_cells() -> None:
     harmless = ['ALTER TABLE "x" ADD COLUMN "b ADD COLUMN c" TEXT', 'CREATE VIEW "v" AS SELECT "a" FROM "x"']
     assert not rewrites_rows(harmless)
     assert rewrites_rows([*harmless, 'ALTER TABLE "x" DROP COLUMN "b ADD COLUMN c"'])

@@ -49,7 +49,7 @@ def in_browser() -> dict[str, Any]:
 
 
 @every_sample
-def test_the_server_stores_what_the_library_accepts(name: str) -> None:  # C683, C684, C685, C686, C687, C688, C689
+def test_the_server_stores_what_the_library_accepts(name: str) -> None:  # C3, C4, M11
     sample = samples()[name]
     contract = Contract.parse(sample.contract)
     types = contract.tables["t"].types
@@ -60,7 +60,7 @@ def test_the_server_stores_what_the_library_accepts(name: str) -> None:  # C683,
 
 
 @every_sample
-def test_the_browser_agrees_with_the_server(name: str) -> None:  # C271, C683
+def test_the_browser_agrees_with_the_server(name: str) -> None:  # C3, C5
     contract = Contract.parse(samples()[name].contract)
     browser = in_browser()[name]
     assert browser["tables"] == {table.name: table.types for table in contract.tables.values()}
@@ -68,7 +68,7 @@ def test_the_browser_agrees_with_the_server(name: str) -> None:  # C271, C683
     assert browser["field"]["kind"] == samples()[name].field
 
 
-def test_forms_see_through_a_union_with_null() -> None:  # C683
+def test_forms_see_through_a_union_with_null() -> None:  # C3
     fields = {name: found["field"] for name, found in in_browser().items()}
     assert (fields["zod: nullable enum"]["choices"], fields["zod: nullable enum"]["required"]) == (["a", "b"], False)
     assert fields["zod: literals"]["choices"] == ["a", "b"]
@@ -90,11 +90,11 @@ def test_forms_see_through_a_union_with_null() -> None:  # C683
         ("zod: record by enum", "v: { a: number; b: number };"),
     ],
 )
-def test_a_field_has_its_typescript_type(name: str, declaration: str) -> None:  # C26
+def test_a_field_has_its_typescript_type(name: str, declaration: str) -> None:  # G1
     assert declaration in in_browser()[name]["types"].split("export interface NewT")[0]
 
 
-def test_valid_rows_have_the_generated_types(tmp_path: Path) -> None:  # C26
+def test_valid_rows_have_the_generated_types(tmp_path: Path) -> None:  # G1
     for number, (name, found) in enumerate(in_browser().items()):
         written = json.dumps([row for row, _ in samples()[name].good])
         read = json.dumps([row for row in found["rows"] if row is not None])
@@ -107,17 +107,17 @@ def test_valid_rows_have_the_generated_types(tmp_path: Path) -> None:  # C26
     assert (done.returncode, done.stdout) == (0, "")
 
 
-def test_a_set_has_no_item_twice() -> None:  # C689
+def test_a_set_has_no_item_twice() -> None:  # M11
     contract = Contract.parse(samples()["pydantic: set"].contract)
     assert write_and_read(contract, {"id": "a", "v": [1, 2, 1.0]}) is None
 
 
-def test_a_row_cannot_have_a_property_of_another_alternative() -> None:  # C688
+def test_a_row_cannot_have_a_property_of_another_alternative() -> None:  # M11
     contract = Contract.parse(samples()["zod: rows of a union"].contract)
     assert write_and_read(contract, {"id": "a", "v": "line", "points": [], "radius": 1}) is None
 
 
-def test_a_reference_can_point_into_an_alternative() -> None:  # C3
+def test_a_reference_can_point_into_an_alternative() -> None:  # C2
     alternatives = [
         {"type": "object", "required": ["kind"], "properties": {"kind": {"const": kind}, "a b": {"maximum": kind}}}
         for kind in (1, 2)
@@ -128,13 +128,13 @@ def test_a_reference_can_point_into_an_alternative() -> None:  # C3
     assert (validator.is_valid(2), validator.is_valid(3)) == (True, False)
 
 
-def test_sql_options_inside_an_object_that_is_stored_as_json_are_an_error() -> None:  # C685
+def test_sql_options_inside_an_object_that_is_stored_as_json_are_an_error() -> None:  # C3
     address = {"type": ["object", "null"], "properties": {"code": {"type": "string", "x-sql": {"unique": True}}}}
     with pytest.raises(ContractInvalid, match="address is stored as JSON"):
         Contract.parse(one_table({"address": address}))
 
 
-def test_alternatives_cannot_nest_without_limit() -> None:  # C3
+def test_alternatives_cannot_nest_without_limit() -> None:  # C2
     chain: dict[str, Any] = {f"d{n}": {"anyOf": [{"$ref": f"#/$defs/d{n + 1}"}]} for n in range(450)}
     with pytest.raises(ContractInvalid, match="nested deeper"):
         Contract.parse(one_table({"v": {"$ref": "#/$defs/d0"}}) | {"$defs": chain | {"d450": {"type": "string"}}})

@@ -1,4 +1,4 @@
-"""Renaming tables, objects, properties and nested lists with `x-sql.renamedFrom` (SPEC C300 to C302)."""
+"""Renaming tables, objects, properties and nested lists with `x-sql.renamedFrom` (SPEC C1, C11, C13)."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ def filled() -> Any:
 SCHEMA = "SELECT type, name, tbl_name FROM sqlite_schema ORDER BY 1, 2"
 
 
-def test_renamed_parts_keep_their_values_and_copy_no_rows() -> None:  # C300
+def test_renamed_parts_keep_their_values_and_copy_no_rows() -> None:  # C11
     connection = filled()
     upgrade = plan(BEFORE, AFTER)
     assert (upgrade.reasons, upgrade.losses) == ([], ())
@@ -96,7 +96,7 @@ def test_renamed_parts_keep_their_values_and_copy_no_rows() -> None:  # C300
     assert connection.execute("PRAGMA foreign_key_check").fetchall() == []
 
 
-def test_returning_to_the_former_contract_returns_to_the_former_names() -> None:  # C300
+def test_returning_to_the_former_contract_returns_to_the_former_names() -> None:  # C11
     connection = filled()
     before = {name: rows(connection, name) for name in BEFORE.tables}
     run_steps(connection, plan(BEFORE, AFTER).steps)
@@ -107,7 +107,7 @@ def test_returning_to_the_former_contract_returns_to_the_former_names() -> None:
     assert connection.execute(SCHEMA).fetchall() == database(BEFORE).execute(SCHEMA).fetchall()
 
 
-def test_a_renamed_property_can_change_its_type_and_place() -> None:  # C300, C270
+def test_a_renamed_property_can_change_its_type_and_place() -> None:  # C11, C12
     old = contract(t=table({**ID, "a": TXT, "b": TXT}))
     new = contract(t=table({**ID, "b": TXT, "size": was(NUM, "a")}))
     connection = database(old)
@@ -119,7 +119,7 @@ def test_a_renamed_property_can_change_its_type_and_place() -> None:  # C300, C2
     assert rows(connection, "t") == [{"id": "1", "b": "x", "size": 3.2}, {"id": "2", "b": None, "size": None}]
 
 
-def test_a_name_that_differs_only_in_case_is_a_new_name() -> None:  # C300
+def test_a_name_that_differs_only_in_case_is_a_new_name() -> None:  # C11
     old = contract(todo=table({**ID, "a": TXT}))
     new = contract(Todo=was(table({**ID, "A": was(TXT, "a")}), "todo"))
     connection = database(old)
@@ -140,7 +140,7 @@ WRONG: dict[str, tuple[dict[str, Any], str, str]] = {
 
 
 @pytest.mark.parametrize("case", WRONG)
-def test_an_unclear_former_name_is_an_error(case: str) -> None:  # C301
+def test_an_unclear_former_name_is_an_error(case: str) -> None:  # C1
     properties, pointer, message = WRONG[case]
     with pytest.raises(ContractInvalid) as invalid:
         contract(t=table({**ID, **properties}))
@@ -149,7 +149,7 @@ def test_an_unclear_former_name_is_an_error(case: str) -> None:  # C301
     assert message in error.message
 
 
-def test_an_edit_for_the_former_contract_writes_the_renamed_properties() -> None:  # C302, M23
+def test_an_edit_for_the_former_contract_writes_the_renamed_properties() -> None:  # C13
     edit = Edit(
         (
             Operation("u", "todo", ("t",), {"title": "Tea", "style.size": 4.0}),
@@ -165,7 +165,7 @@ def test_an_edit_for_the_former_contract_writes_the_renamed_properties() -> None
     assert translated.expect[0].table == "task" and translated.expect[0].cells == {"heading": "Milk"}
 
 
-def test_an_edit_for_the_former_type_is_converted() -> None:  # C302, M23
+def test_an_edit_for_the_former_type_is_converted() -> None:  # C13
     old = contract(t=table({**ID, "a": TXT}))
     new = contract(t=table({**ID, "size": was(NUM, "a")}))
 

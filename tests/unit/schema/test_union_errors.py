@@ -1,4 +1,4 @@
-"""Validation errors of unions name the property that is wrong (SPEC C800)."""
+"""Validation errors of unions name the property that is wrong (SPEC M14)."""
 
 from __future__ import annotations
 
@@ -46,6 +46,6 @@ class Scene(BaseModel):
         ({"type": "marker", "zoom": 2.0}, "/zoom"),
     ],
 )
-def test_the_errors_are_those_of_the_alternative_with_the_tag(row: dict[str, Any], pointer: str) -> None:  # C800
+def test_the_errors_are_those_of_the_alternative_with_the_tag(row: dict[str, Any], pointer: str) -> None:  # M14
     rules = Contract.parse(Scene.model_json_schema()).tables["item"].rules
     assert [error.pointer for error in rules.check({"id": "a", **row}, None)] == [pointer]

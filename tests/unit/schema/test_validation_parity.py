@@ -42,7 +42,7 @@ def differences(cases: list[tuple[dict[str, Any], Any]]) -> list[tuple[dict[str,
     return [(schema, value, ours) for (schema, value), ours, theirs in pairs if ours != theirs]
 
 
-def test_patterns_match_the_same_texts() -> None:  # C271
+def test_patterns_match_the_same_texts() -> None:  # C5
     random = Random(1)
     cases: list[tuple[dict[str, Any], Any]] = []
     while len(cases) < ROUNDS:
@@ -71,5 +71,5 @@ def test_patterns_match_the_same_texts() -> None:  # C271
         ("format", ["date", "email", "uri", "uuid"], ["", "no date", "2026-02-30"]),
     ],
 )  # fmt: skip
-def test_keywords_accept_the_same_values(keyword: str, limits: list[Any], values: list[Any]) -> None:  # C271
+def test_keywords_accept_the_same_values(keyword: str, limits: list[Any], values: list[Any]) -> None:  # C5
     assert differences([({keyword: limit}, value) for limit in limits for value in values]) == []

@@ -24,7 +24,7 @@ def evaluate(connection: apsw.Connection, sql: str, values: tuple[Any, ...]) -> 
 
 
 @pytest.mark.parametrize(("name", "count"), list(FUNCTIONS))
-def test_replaced_functions_return_the_same_results_as_those_of_sqlite(name: str, count: int) -> None:  # Q8
+def test_replaced_functions_return_the_same_results_as_those_of_sqlite(name: str, count: int) -> None:  # Q7
     own = apsw.Connection(":memory:")
     ours = apsw.Connection(":memory:")
     limit_slow_functions(ours)
@@ -40,14 +40,14 @@ def test_replaced_functions_return_the_same_results_as_those_of_sqlite(name: str
      f"instr({LONG}, {LONG} || '1')", f"replace({LONG}, substr({LONG}, 9) || '1', '')",
      "trim(hex(zeroblob(9000000)), '1')"],
 )  # fmt: skip
-def test_a_call_that_would_take_too_long_is_rejected_before_it_begins(call: str) -> None:  # Q222
+def test_a_call_that_would_take_too_long_is_rejected_before_it_begins(call: str) -> None:  # M17
     connection = apsw.Connection(":memory:")
     limit_slow_functions(connection)
     with pytest.raises(apsw.TooBigError, match="takes too long"):
         connection.execute(f"SELECT {call}").fetchall()
 
 
-def test_oversized_results_are_rejected() -> None:  # Q8
+def test_oversized_results_are_rejected() -> None:  # Q7
     connection = apsw.Connection(":memory:")
     limit_slow_functions(connection)
     with pytest.raises(apsw.TooBigError):

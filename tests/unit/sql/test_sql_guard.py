@@ -11,7 +11,7 @@ from sharelite.sql.sql_guard import SqlGuard
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
 
 
-def test_a_limit_reached_between_two_statements_rejects_them() -> None:  # Q220
+def test_a_limit_reached_between_two_statements_rejects_them() -> None:  # Q7
     connection = apsw.Connection(":memory:")
     with pytest.raises(Rejected, match=r"time limit of 0\.1 s") as rejected, SqlGuard(connection).within(0.1):
         connection.execute(ENDLESS).fetchall()  # The server itself does this to read the changes.

@@ -16,7 +16,7 @@ from sharelite.sql.statement_kind import kind
 SLOW = "WITH a AS (SELECT 1" + " " * 60_000 + ") SELECT * FROM a"
 
 
-def test_a_prepared_statement_is_classified_once_for_all_its_uses() -> None:  # Q16, W280
+def test_a_prepared_statement_is_classified_once_for_all_its_uses() -> None:  # W11
     message = json.dumps({"statements": [{"prepared": 1}] * 200 + ["COMMIT"]})
     start = time.thread_time()
     for _ in range(5):

@@ -72,7 +72,7 @@ def test_a_folder_lists_only_complete_objects(tmp_path: Path) -> None:  # A1
         ("gs://b", "neither s3://bucket/prefix nor a folder"),
     ],
 )
-def test_the_error_for_an_invalid_backup_url_has_a_next_step(endpoint: str, address: str, message: str) -> None:  # A1
+def test_the_error_for_an_invalid_backup_url_has_a_next_step(endpoint: str, address: str, message: str) -> None:
     with pytest.raises(ObjectStoreError, match=message):
         open_backup(address.format(endpoint)).put("a", b"")
 

@@ -70,7 +70,7 @@ def test_one_range_gets_exactly_its_bytes(text: str, start: int, end: int) -> No
         "bytes=*/10",
     ],
 )
-def test_an_unsatisfiable_range_returns_no_bytes(text: str) -> None:  # R2
+def test_an_unsatisfiable_range_returns_no_bytes(text: str) -> None:  # R1
     assert ranged(text) == REJECTED
 
 
@@ -88,45 +88,45 @@ def test_an_unsatisfiable_range_returns_no_bytes(text: str) -> None:  # R2
         "bytes=0-1, bytes=2-3",
     ],
 )
-def test_multiple_ranges_and_long_headers_are_rejected(text: str) -> None:  # R2
+def test_multiple_ranges_and_long_headers_are_rejected(text: str) -> None:  # R1
     assert ranged(text) == REJECTED
 
 
-def test_a_range_in_another_unit_is_ignored() -> None:  # R3
+def test_a_range_in_another_unit_is_ignored() -> None:  # R1
     assert ranged("items=0-5") == WHOLE
 
 
-def test_head_has_no_ranges() -> None:  # R3
+def test_head_has_no_ranges() -> None:  # R1
     assert evaluate("HEAD", RangeHeaders(range="bytes=0-5"), TAG, SIZE) == WHOLE
 
 
 @pytest.mark.parametrize(
     "tags", [f'"{TAG}"', f'"{TAG}-gzip"', "*", f'"x", "{TAG}"', f'"a,b","{TAG}"', f' , "{TAG}" , ']
 )
-def test_a_matching_if_match_is_accepted(tags: str) -> None:  # R4
+def test_a_matching_if_match_is_accepted(tags: str) -> None:  # R2
     assert ranged("bytes=0-5", if_match=tags) == RangeResponse(206, 0, 6)
 
 
 @pytest.mark.parametrize(
     "tags", ['"x"', f'W/"{TAG}"', TAG, f'"{TAG}', "", f'"a" "{TAG}"', f'"{TAG[:-1]}"', f'"a,{TAG}"']
 )
-def test_a_different_if_match_is_412(tags: str) -> None:  # R4
+def test_a_different_if_match_is_412(tags: str) -> None:  # R2
     assert ranged("bytes=0-5", if_match=tags) == RangeResponse(412, 0, 0)
 
 
 @pytest.mark.parametrize("tags", [f'"{TAG}"', f'W/"{TAG}"', f'"{TAG}-gzip"', "*", f'"x", W/"{TAG}"'])
-def test_a_matching_if_none_match_is_304(tags: str) -> None:  # R5
+def test_a_matching_if_none_match_is_304(tags: str) -> None:  # R2
     assert ranged("bytes=0-5", if_none_match=tags) == RangeResponse(304, 0, 0)
     assert ranged("bytes=0-5", if_none_match='"x"') == RangeResponse(206, 0, 6)
 
 
-def test_if_range_returns_the_range_or_the_whole_file() -> None:  # R6
+def test_if_range_returns_the_range_or_the_whole_file() -> None:  # R2
     assert ranged("bytes=0-5", if_range=f'"{TAG}"') == RangeResponse(206, 0, 6)
     for other in ('"x"', f'W/"{TAG}"', "Wed, 21 Oct 2015 07:28:00 GMT", TAG, ""):
         assert ranged("bytes=0-5", if_range=other) == WHOLE
 
 
-def test_repeated_headers_are_joined() -> None:  # R2
+def test_repeated_headers_are_joined() -> None:  # R1
     twice = range_headers([(b"range", b"bytes=0-1"), (b"host", b"x"), (b"range", b"bytes=2-3")])
     assert evaluate("GET", twice, TAG, SIZE) == REJECTED
     assert range_headers([(b"if-match", b'"a"'), (b"if-match", b'"b"')]).if_match == '"a", "b"'

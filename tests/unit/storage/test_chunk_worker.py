@@ -44,7 +44,7 @@ def assert_intact(here: PublishingProject, folder: Path) -> None:
         assert plain.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
 
 
-def test_the_chunk_process_creates_identical_snapshots(tmp_path: Path, chunk_worker: ChunkWorker) -> None:  # I21
+def test_the_chunk_process_creates_identical_snapshots(tmp_path: Path, chunk_worker: ChunkWorker) -> None:
     with publishing_project(tmp_path / "here", chunk_maker=chunk_worker) as here:
         here.write(0, 60, any="x" * 20_000)
         here.publish()
@@ -56,7 +56,7 @@ def test_the_chunk_process_creates_identical_snapshots(tmp_path: Path, chunk_wor
         assert chunk_worker.pid == first != os.getpid()
 
 
-def test_the_chunk_process_has_a_lower_priority(tmp_path: Path, chunk_worker: ChunkWorker) -> None:  # I21
+def test_the_chunk_process_has_a_lower_priority(tmp_path: Path, chunk_worker: ChunkWorker) -> None:
     with publishing_project(tmp_path / "here", chunk_maker=chunk_worker) as here:
         here.publish()
         assert chunk_worker.pid is not None
@@ -73,9 +73,7 @@ def faulty(folder: Path, step: int, fault: str) -> ChunkWorker:
 
 @pytest.mark.parametrize("stride", STRIDES)
 @pytest.mark.parametrize(("fault", "message"), [("kill", "the snapshot process ended"), ("full", "is full")])
-def test_an_interrupted_snapshot_is_not_published(
-    tmp_path: Path, fault: str, message: str, stride: int
-) -> None:  # I21, I15
+def test_an_interrupted_snapshot_is_not_published(tmp_path: Path, fault: str, message: str, stride: int) -> None:  # I4
     step = 1
     broken = True
     with publishing_project(tmp_path / "here") as here:
@@ -98,7 +96,7 @@ def test_an_interrupted_snapshot_is_not_published(
     assert step > 8, f"only {step} steps"
 
 
-def test_a_killed_chunk_process_is_replaced(tmp_path: Path, chunk_worker: ChunkWorker) -> None:  # I21
+def test_a_killed_chunk_process_is_replaced(tmp_path: Path, chunk_worker: ChunkWorker) -> None:  # I4
     with publishing_project(tmp_path / "here", chunk_maker=chunk_worker) as here:
         here.write(0, 20)
         here.publish()
@@ -109,7 +107,7 @@ def test_a_killed_chunk_process_is_replaced(tmp_path: Path, chunk_worker: ChunkW
         assert chunk_worker.pid not in (first, None)
 
 
-def test_a_hanging_chunk_process_is_killed(tmp_path: Path) -> None:  # I21
+def test_a_hanging_chunk_process_is_killed(tmp_path: Path) -> None:  # I4
     with (
         closing(ChunkWorker(tmp_path / "here" / "chunks", silence=TIMEOUT)) as chunk_worker,
         publishing_project(tmp_path / "here", chunk_maker=chunk_worker) as here,
@@ -126,7 +124,7 @@ def test_a_hanging_chunk_process_is_killed(tmp_path: Path) -> None:  # I21
         assert_intact(here, tmp_path)
 
 
-def test_closing_a_project_cancels_its_snapshot(tmp_path: Path) -> None:  # I21
+def test_closing_a_project_cancels_its_snapshot(tmp_path: Path) -> None:
     with (
         closing(ChunkWorker(tmp_path / "here" / "chunks", "tests.support.endless_process")) as chunk_worker,
         publishing_project(tmp_path / "here", chunk_maker=chunk_worker) as here,
@@ -137,7 +135,7 @@ def test_closing_a_project_cancels_its_snapshot(tmp_path: Path) -> None:  # I21
             here.publish()
 
 
-def test_cancelled_snapshots_are_not_created(tmp_path: Path) -> None:  # I21
+def test_cancelled_snapshots_are_not_created(tmp_path: Path) -> None:
     with publishing_project(tmp_path / "here") as here:
         here.write(0, 20)
         pinned = here.begin()
@@ -178,7 +176,7 @@ sys.stdin.read()
 
 
 @pytest.mark.parametrize("how", ["killed", "left alone"])
-def test_the_chunk_process_ends_with_the_server_or_when_idle(tmp_path: Path, how: str) -> None:  # I21
+def test_the_chunk_process_ends_with_the_server_or_when_idle(tmp_path: Path, how: str) -> None:
     command = [sys.executable, "-c", STANDALONE_SCRIPT, str(tmp_path / "here"), "30" if how == "killed" else "0.1"]
     pipes = subprocess.PIPE
     with subprocess.Popen(command, stdin=pipes, stdout=pipes, stderr=pipes, start_new_session=True) as server:
@@ -205,7 +203,7 @@ def wait_for_end(pid: int) -> None:
     raise AssertionError("the process is still running")
 
 
-def test_chunks_in_use_by_another_process_are_not_deleted(tmp_path: Path) -> None:  # I12
+def test_chunks_in_use_by_another_process_are_not_deleted(tmp_path: Path) -> None:  # I5
     with publishing_project(tmp_path / "here") as here:
         here.write(0, 10)
         snapshot = here.publish()

@@ -1,4 +1,4 @@
-"""The identity of a data directory (SPEC L17)."""
+"""The identity of a data directory."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from sharelite.storage.files import Files
 from sharelite.storage.node_identity import identity
 
 
-def test_a_data_directory_keeps_its_identity(tmp_path: Path) -> None:  # L17
+def test_a_data_directory_keeps_its_identity(tmp_path: Path) -> None:
     first = identity(Files(), tmp_path)
     assert identity(Files(), tmp_path) == first and first.incarnation == 1
     other = tmp_path / "other"
@@ -20,7 +20,7 @@ def test_a_data_directory_keeps_its_identity(tmp_path: Path) -> None:  # L17
 
 
 @pytest.mark.parametrize("content", ["", "{}", '{"format":1,"cluster":"c","node":"n","incarnation":1}'])
-def test_a_directory_of_another_format_is_rejected(tmp_path: Path, content: str) -> None:  # L17
+def test_a_directory_of_another_format_is_rejected(tmp_path: Path, content: str) -> None:
     (tmp_path / "node.json").write_text(content)
     with pytest.raises(Damaged, match=r"node\.json"):
         identity(Files(), tmp_path)

@@ -141,7 +141,7 @@ def test_a_snapshot_is_a_plain_file_of_one_version(tmp_path: Path) -> None:  # I
     assert (snapshot.manifest.version, snapshot.manifest.size % 4096) == (51, 0)
 
 
-def test_the_hash_of_a_snapshot_is_that_of_its_chunks(tmp_path: Path) -> None:  # I3
+def test_the_hash_of_a_snapshot_is_that_of_its_chunks(tmp_path: Path) -> None:  # I2
     with publishing_project(tmp_path) as here:
         here.write(0, 200)
         snapshot = here.publish()
@@ -150,7 +150,7 @@ def test_the_hash_of_a_snapshot_is_that_of_its_chunks(tmp_path: Path) -> None:  
     assert snapshot.hash == hashlib.sha256(b"".join(pieces)).hexdigest() and len(whole) == snapshot.manifest.size
 
 
-def test_a_chunk_that_is_protected_again_is_not_hashed_again(tmp_path: Path) -> None:  # I288
+def test_a_chunk_that_is_protected_again_is_not_hashed_again(tmp_path: Path) -> None:
     chunks = ChunkStore(Files(), tmp_path)
     with chunks.batch() as batch:
         digest = batch.put(b"chunk")
@@ -161,7 +161,7 @@ def test_a_chunk_that_is_protected_again_is_not_hashed_again(tmp_path: Path) -> 
     assert (chunks.sweep([]), chunks.sweep([], time.time() + 2 * YOUNG_SECONDS)) == (0, 1)
 
 
-def test_only_changed_chunks_are_hashed_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # I4
+def test_only_changed_chunks_are_hashed_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with publishing_project(tmp_path) as here:
         for start in range(0, 1000, 100):
             here.write(start, 100, any="x" * 1000)
@@ -183,9 +183,7 @@ def test_only_changed_chunks_are_hashed_again(tmp_path: Path, monkeypatch: pytes
             assert plain.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
 
 
-def test_starting_a_snapshot_does_not_read_the_write_ahead_log(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:  # I20
+def test_starting_a_snapshot_does_not_read_the_write_ahead_log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with publishing_project(tmp_path) as here:
         here.publish()
         for start in range(0, 500, 100):
@@ -205,7 +203,7 @@ def test_starting_a_snapshot_does_not_read_the_write_ahead_log(
         pinned.close()
 
 
-def test_a_snapshot_reads_each_wal_frame_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # I20
+def test_a_snapshot_reads_each_wal_frame_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with publishing_project(tmp_path) as here:
         here.write(0, 300, any="x" * 4000)
         here.publish()
@@ -232,7 +230,7 @@ def _rejected(*_: object) -> int:
 @pytest.mark.parametrize("share", [os.copy_file_range, _rejected, None])
 def test_a_file_is_assembled_from_chunks_with_and_without_block_sharing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, share: Callable[..., int] | None
-) -> None:  # H15
+) -> None:
     if share is None:  # Python was built for an older C library
         monkeypatch.delattr(os, "copy_file_range")
     else:
@@ -245,7 +243,7 @@ def test_a_file_is_assembled_from_chunks_with_and_without_block_sharing(
         assert snapshot.manifest.size > 10 * CHUNK
 
 
-def test_a_large_copy_is_written_back_gradually(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # H20
+def test_a_large_copy_is_written_back_gradually(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     sizes = [0]
 
     def spy(handle: int, *, wait: bool = False) -> None:
@@ -278,7 +276,7 @@ class CountingFiles(Files):
         super().rename(old, new)
 
 
-def test_commits_do_not_wait_for_snapshot_files(tmp_path: Path) -> None:  # I22
+def test_commits_do_not_wait_for_snapshot_files(tmp_path: Path) -> None:
     files = CountingFiles()
     with publishing_project(tmp_path, files=files) as here:
         here.write(0, 50)
@@ -294,7 +292,7 @@ def test_commits_do_not_wait_for_snapshot_files(tmp_path: Path) -> None:  # I22
         assert files.touched == before > 0
 
 
-def test_a_snapshot_of_a_replaced_database_is_not_published(tmp_path: Path) -> None:  # I16
+def test_a_snapshot_of_a_replaced_database_is_not_published(tmp_path: Path) -> None:  # I1
     with publishing_project(tmp_path) as here:
         here.write(0, 5)
         pinned = here.publisher.prepare()
@@ -310,7 +308,7 @@ def test_a_snapshot_of_a_replaced_database_is_not_published(tmp_path: Path) -> N
         assert here.publisher.snapshots.names() == [] and here.publish().manifest.version == 6
 
 
-def test_a_truncated_or_foreign_write_ahead_log_is_not_published(tmp_path: Path) -> None:  # I14
+def test_a_truncated_or_foreign_write_ahead_log_is_not_published(tmp_path: Path) -> None:  # I4
     with publishing_project(tmp_path) as here:
         here.write(0, 20)
         wal = tmp_path / "data.db-wal"
@@ -325,7 +323,7 @@ def test_a_truncated_or_foreign_write_ahead_log_is_not_published(tmp_path: Path)
         assert here.publisher.snapshots.names() == []
 
 
-def test_changed_pages_are_listed(tmp_path: Path) -> None:  # I9
+def test_changed_pages_are_listed(tmp_path: Path) -> None:
     with publishing_project(tmp_path) as here:
         for start in range(0, 2000, 200):
             here.write(start, 200)
@@ -427,7 +425,7 @@ def random_history(folder: Path, rng: random.Random) -> dict[int, str]:
 
 
 @pytest.mark.parametrize("seed", [*range(6), *[pytest.param(n, marks=pytest.mark.long) for n in range(6, 200)]])
-def test_replicas_with_the_same_entries_have_identical_files(tmp_path: Path, seed: int) -> None:  # I2
+def test_replicas_with_the_same_entries_have_identical_files(tmp_path: Path, seed: int) -> None:
     """The replicas group entries differently into transactions, and differ in checkpoints, restarts, kills and power
     losses. The leader also performs dry runs."""
     rng = random.Random(seed)

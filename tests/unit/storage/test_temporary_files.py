@@ -24,7 +24,7 @@ ROWS = "WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c LIMIT 200
 )
 def test_a_mutation_has_limited_temporary_files(
     text: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:  # Q644
+) -> None:  # Q7
     monkeypatch.setattr(temporary_files, "MAX_BYTES", 4 << 20)
     monkeypatch.setattr(temporary_files, "BUDGET", ByteBudget("space", 4 << 20, 4 << 20))
     pipeline = new_pipeline(tmp_path)

@@ -33,7 +33,7 @@ def test_a_subscriber_receives_all_commits_after_its_cursor_in_order() -> None: 
     assert feed.frame(5) is None
 
 
-def test_subscribers_at_one_cursor_share_one_encoded_text() -> None:  # F2
+def test_subscribers_at_one_cursor_share_one_encoded_text() -> None:
     feed = feed_with(1, 3)
     assert feed.frame(1) is feed.frame(1)
 
@@ -57,12 +57,12 @@ def test_a_new_commit_wakes_waiting_subscribers() -> None:  # F1
     stays.close()
 
 
-def test_a_cursor_ahead_of_the_project_is_reset() -> None:  # F3
+def test_a_cursor_ahead_of_the_project_is_reset() -> None:  # F2
     with pytest.raises(CursorGone, match="ahead"):
         feed_with(1, 3).frame(9)
 
 
-def test_the_tail_is_bounded_by_count_and_by_bytes() -> None:  # F4
+def test_the_tail_is_bounded_by_count_and_by_bytes() -> None:  # F1
     by_count = feed_with(1, 10, tail_commits=3)
     with pytest.raises(BehindTail):
         by_count.frame(6)
@@ -73,7 +73,7 @@ def test_the_tail_is_bounded_by_count_and_by_bytes() -> None:  # F4
         by_bytes.frame(0)
 
 
-def test_a_commit_larger_than_the_tail_leaves_it_empty_and_is_read_from_the_log() -> None:  # F4
+def test_a_commit_larger_than_the_tail_leaves_it_empty_and_is_read_from_the_log() -> None:  # F1
     feed = Changefeed(0, tail_bytes=1000)
     feed.announce([commit(1, 5000)])
     with pytest.raises(BehindTail):
@@ -81,7 +81,7 @@ def test_a_commit_larger_than_the_tail_leaves_it_empty_and_is_read_from_the_log(
     assert feed.frame(1) is None
 
 
-def test_commits_that_a_node_did_not_keep_while_catching_up_are_read_from_the_log() -> None:  # F4
+def test_commits_that_a_node_did_not_keep_while_catching_up_are_read_from_the_log() -> None:  # F1
     feed = feed_with(1, 2)
     delivered = Delivered(max_bytes=2500)
     for version in range(3, 8):
@@ -95,7 +95,7 @@ def test_commits_that_a_node_did_not_keep_while_catching_up_are_read_from_the_lo
     assert frame is not None and versions(frame.texts[0]) == [6, 7]
 
 
-def test_a_frame_holds_no_more_than_its_limit() -> None:  # F5
+def test_a_frame_holds_no_more_than_its_limit() -> None:
     feed = Changefeed(0)
     feed.announce([commit(version, 200_000) for version in range(1, 6)])
     frame = feed.frame(0)
@@ -105,7 +105,7 @@ def test_a_frame_holds_no_more_than_its_limit() -> None:  # F5
     assert frame.cursor == 2
 
 
-def test_a_commit_above_the_frame_limit_comes_in_parts() -> None:  # F6
+def test_a_commit_above_the_frame_limit_comes_in_parts() -> None:  # F1
     pad = '"ä😀\\' * 200_000
     feed = Changefeed(0)
     large = EncodedCommit(1, json.dumps({"v": 1, "pad": pad}, ensure_ascii=False).encode())
@@ -118,12 +118,12 @@ def test_a_commit_above_the_frame_limit_comes_in_parts() -> None:  # F6
     assert max(len(text.encode()) for text in frame.texts) <= 1024 * 1024
 
 
-def test_a_commit_above_eight_mebibytes_is_a_reset() -> None:  # F6
+def test_a_commit_above_eight_mebibytes_is_a_reset() -> None:  # F1
     with pytest.raises(CursorGone, match="too large"):
         build_frame([commit(1, 8 * 1024 * 1024)], 0)
 
 
-def test_commits_from_the_log_make_the_same_frame_as_those_in_memory() -> None:  # F4
+def test_commits_from_the_log_make_the_same_frame_as_those_in_memory() -> None:  # F1
     feed = feed_with(1, 4)
     assert build_frame([commit(version) for version in range(2, 5)], 1) == feed.frame(1)
 

@@ -91,14 +91,14 @@ def goodbye(session: ClientSession) -> tuple[str, int]:
     return last["code"], close["code"]
 
 
-def test_a_client_receives_welcome_and_the_missed_commits() -> None:  # W1
+def test_a_client_receives_welcome_and_the_missed_commits() -> None:  # F1
     welcome, commits = received(Room(3).join(cursor=1, epoch=EPOCH))
     assert (welcome["type"], welcome["version"], welcome["epoch"]) == ("welcome", 3, EPOCH)
     assert (welcome["user"], welcome["role"], welcome["client"]) == ("ada", "editor", ADA)
     assert [each["v"] for each in commits["commits"]] == [2, 3]
 
 
-def test_a_client_without_a_cursor_receives_only_new_commits() -> None:  # W1
+def test_a_client_without_a_cursor_receives_only_new_commits() -> None:  # F1
     room = Room(3)
     session = room.join()
     assert kinds(received(session)) == ["welcome"]
@@ -106,7 +106,7 @@ def test_a_client_without_a_cursor_receives_only_new_commits() -> None:  # W1
     assert [each["v"] for each in received(session)[0]["commits"]] == [4]
 
 
-def test_hello_must_arrive_within_ten_seconds() -> None:  # W2
+def test_hello_must_arrive_within_ten_seconds() -> None:  # W5
     session = ClientSession(Limits(), 100.0)
     session.tick(109.9)
     assert session.take() is None
@@ -130,13 +130,13 @@ def test_hello_must_arrive_within_ten_seconds() -> None:  # W2
         ('"' + "x" * 1024 * 1024 + '"', ("too_large", 1009)),
     ],
 )
-def test_a_first_message_other_than_hello_ends_the_session(text: str, code: tuple[str, int]) -> None:  # W2
+def test_a_first_message_other_than_hello_ends_the_session(text: str, code: tuple[str, int]) -> None:  # W5
     session = ClientSession(Limits(), 0.0)
     assert session.receive(text, 1.0) is None
     assert goodbye(session) == code
 
 
-def test_messages_after_goodbye_are_ignored() -> None:  # W2
+def test_messages_after_goodbye_are_ignored() -> None:  # W5
     session = Room().join()
     session.receive("garbage", 1.0)
     assert send(session, "push", id=[ADA, 1], changes=[]) is None
@@ -144,24 +144,24 @@ def test_messages_after_goodbye_are_ignored() -> None:  # W2
     assert send(session, "ping") is None
 
 
-def test_binary_messages_are_rejected() -> None:  # W2
+def test_binary_messages_are_rejected() -> None:  # W5
     session = Room().join()
     session.receive_bytes()
     assert goodbye(session) == ("not_text", 1003)
 
 
-def test_hello_twice_is_rejected() -> None:  # W2
+def test_hello_twice_is_rejected() -> None:  # W5
     session = Room().join()
     send(session, "hello", protocol=1, client=ADA)
     assert goodbye(session)[0] == "bad_request"
 
 
 @pytest.mark.parametrize("hello", [{"cursor": 9}, {"cursor": -1}, {"cursor": 1, "epoch": "f" * 32}])
-def test_a_cursor_ahead_or_of_another_epoch_is_reset(hello: dict[str, Any]) -> None:  # W3
+def test_a_cursor_ahead_or_of_another_epoch_is_reset(hello: dict[str, Any]) -> None:  # F2
     assert kinds(received(Room(3).join(**hello))) == ["welcome", "reset"]
 
 
-def test_a_cursor_older_than_memory_is_served_from_the_log() -> None:  # F4
+def test_a_cursor_older_than_memory_is_served_from_the_log() -> None:  # F1
     room = Room(3)
     room.feed = Changefeed(3)
     session = room.join(cursor=1)
@@ -172,7 +172,7 @@ def test_a_cursor_older_than_memory_is_served_from_the_log() -> None:  # F4
     assert session.cursor == 3
 
 
-def test_a_socket_can_send_hello_again_after_a_reset() -> None:  # W3
+def test_a_socket_can_send_hello_again_after_a_reset() -> None:  # F2
     room = Room(3)
     session = room.join(cursor=9)
     received(session)
@@ -181,7 +181,7 @@ def test_a_socket_can_send_hello_again_after_a_reset() -> None:  # W3
     assert kinds(received(session)) == ["welcome", "commits"]
 
 
-def test_the_client_gets_its_own_commit_as_response() -> None:  # W4
+def test_the_client_gets_its_own_commit_as_response() -> None:  # W1
     room = Room(3)
     session = room.join(cursor=3)
     admit = push(session)
@@ -193,7 +193,7 @@ def test_the_client_gets_its_own_commit_as_response() -> None:  # W4
     assert session.in_flight == 0
 
 
-def test_a_commit_already_sent_in_the_feed_gets_no_second_response() -> None:  # W4
+def test_a_commit_already_sent_in_the_feed_gets_no_second_response() -> None:  # W1
     room = Room(3)
     session = room.join(cursor=3)
     admit = push(session)
@@ -203,14 +203,14 @@ def test_a_commit_already_sent_in_the_feed_gets_no_second_response() -> None:  #
     assert received(session) == []
 
 
-def test_a_repeated_push_behind_the_cursor_is_answered_with_its_version() -> None:  # W4
+def test_a_repeated_push_behind_the_cursor_is_answered_with_its_version() -> None:  # W1
     session = Room(3).join(cursor=3)
     admit = push(session)
     session.answer(admit.id, admit.seen, Outcome("committed", 2))
     assert received(session)[1] == {"type": "committed", "id": [ADA, 1], "version": 2}
 
 
-def test_a_rejection_follows_the_commits_that_caused_it() -> None:  # W5
+def test_a_rejection_follows_the_commits_that_caused_it() -> None:  # W2
     room = Room(3)
     session = room.join(cursor=3)
     admit = push(session)
@@ -222,7 +222,7 @@ def test_a_rejection_follows_the_commits_that_caused_it() -> None:  # W5
 
 
 @pytest.mark.parametrize("problem", [OutOfOrder(1, 3), Unavailable("full")])
-def test_an_unprocessed_push_is_reported_for_resending(problem: Any) -> None:  # W4
+def test_an_unprocessed_push_is_reported_for_resending(problem: Any) -> None:  # W1
     session = Room().join()
     admit = push(session)
     session.answer(admit.id, admit.seen, problem)
@@ -231,7 +231,7 @@ def test_an_unprocessed_push_is_reported_for_resending(problem: Any) -> None:  #
     assert session.state == "live"
 
 
-def test_unanswered_pushes_are_answered_after_a_reset() -> None:  # W6
+def test_unanswered_pushes_are_answered_after_a_reset() -> None:  # W1
     room = Room(3)
     session = room.join(cursor=3)
     before = push(session, 1)
@@ -248,7 +248,7 @@ def test_unanswered_pushes_are_answered_after_a_reset() -> None:  # W6
     assert (committed["id"], rejected["id"]) == ([ADA, 1], [ADA, 2])
 
 
-def test_a_push_completed_after_a_reset_is_answered_as_committed() -> None:  # W6
+def test_a_push_completed_after_a_reset_is_answered_as_committed() -> None:  # W1
     room = Room(3)
     session = room.join(cursor=3)
     admit = push(session)
@@ -260,7 +260,7 @@ def test_a_push_completed_after_a_reset_is_answered_as_committed() -> None:  # W
     assert received(session)[-1] == {"type": "committed", "id": [ADA, 1], "version": 4}
 
 
-def test_answers_that_a_client_does_not_read_are_limited() -> None:  # W7
+def test_answers_that_a_client_does_not_read_are_limited() -> None:  # W9
     session = Room(in_flight=3).join(role="reader")
     for counter in (1, 2, 3):
         assert not session.is_full
@@ -270,7 +270,7 @@ def test_answers_that_a_client_does_not_read_are_limited() -> None:  # W7
     assert not session.is_full
 
 
-def test_a_push_of_a_reader_is_rejected_without_passing_it_to_the_project() -> None:  # P4
+def test_a_push_of_a_reader_is_rejected_without_passing_it_to_the_project() -> None:  # P3
     session = Room().join(role="reader")
     received(session)
     assert send(session, "push", id=[ADA, 1], changes="not even decoded") is None
@@ -278,26 +278,26 @@ def test_a_push_of_a_reader_is_rejected_without_passing_it_to_the_project() -> N
     assert (rejected["type"], rejected["id"], rejected["code"]) == ("rejected", [ADA, 1], "forbidden")
 
 
-def test_only_an_owner_pushes_without_stored_triggers() -> None:  # M37
+def test_only_an_owner_pushes_without_stored_triggers() -> None:  # P3
     for role, rejected in (("owner", False), ("editor", True)):
         action = send(Room().join(role=role), "push", id=[ADA, 1], changes=[], triggers=False)
         assert (action.mutation.rejection is not None) == rejected
 
 
-def test_a_push_without_an_id_ends_the_session() -> None:  # W4
+def test_a_push_without_an_id_ends_the_session() -> None:  # W1
     session = Room().join()
     assert send(session, "push", changes=[]) is None
     assert goodbye(session)[0] == "bad_request"
 
 
-def test_members_of_a_push_can_have_any_order() -> None:  # W4
+def test_members_of_a_push_can_have_any_order() -> None:  # W1
     session = Room().join()
     text = json.dumps({"id": [ADA, 1], "changes": [], "type": "push"})
     action = session.receive(text, 1.0)
     assert isinstance(action, AdmitMutation) and action.id == MutationId(ADA, 1)
 
 
-def test_too_many_unanswered_pushes_pause_reading() -> None:  # W7
+def test_too_many_unanswered_pushes_pause_reading() -> None:  # W9
     session = Room(in_flight=2).join()
     first = push(session, 1)
     assert not session.is_full
@@ -308,7 +308,7 @@ def test_too_many_unanswered_pushes_pause_reading() -> None:  # W7
     assert not session.is_full
 
 
-def test_pushes_above_the_rate_are_rejected_and_a_flood_ends_the_session() -> None:  # W7
+def test_pushes_above_the_rate_are_rejected_and_a_flood_ends_the_session() -> None:  # W9
     session = Room(messages=10, messages_burst=3).join()
     for counter in (1, 2, 3):
         push(session, counter)
@@ -320,27 +320,27 @@ def test_pushes_above_the_rate_are_rejected_and_a_flood_ends_the_session() -> No
     assert goodbye(session) == ("rate_limited", 1013)
 
 
-def test_pushes_are_not_counted_among_the_other_messages() -> None:  # W7
+def test_pushes_are_not_counted_among_the_other_messages() -> None:  # W9
     session = Room(signals_burst=5).join()
     for counter in range(1, 50):
         text = json.dumps({"id": [ADA, counter], "changes": [], "type": "push"})
         assert isinstance(session.receive(text, 1.0), AdmitMutation)
 
 
-def test_a_flood_of_other_messages_ends_the_session() -> None:  # W7
+def test_a_flood_of_other_messages_ends_the_session() -> None:  # W9
     session = Room(signals_burst=5).join()
     for _ in range(20):
         send(session, "ping")
     assert goodbye(session) == ("rate_limited", 1013)
 
 
-def test_a_ping_is_answered() -> None:  # W2
+def test_a_ping_is_answered() -> None:
     session = Room().join()
     send(session, "ping")
     assert kinds(received(session)) == ["welcome", "pong"]
 
 
-def test_other_clients_receive_only_the_newest_presence() -> None:  # W8
+def test_other_clients_receive_only_the_newest_presence() -> None:  # W3
     room = Room()
     ada = room.join(ADA)
     bob = room.join(BOB)
@@ -352,7 +352,7 @@ def test_other_clients_receive_only_the_newest_presence() -> None:  # W8
     assert received(bob) == []
 
 
-def test_clients_receive_presence_and_departures() -> None:  # W8
+def test_clients_receive_presence_and_departures() -> None:  # W3
     room = Room()
     ada = room.join(ADA)
     send(ada, "presence", state=[1, None, {"__proto__": "é"}])
@@ -363,7 +363,7 @@ def test_clients_receive_presence_and_departures() -> None:  # W8
     assert kinds(received(room.join("c" * 32))) == ["welcome"]
 
 
-def test_a_client_receives_all_presence_again_after_a_reset() -> None:  # W8
+def test_a_client_receives_all_presence_again_after_a_reset() -> None:  # W3
     room = Room(3)
     ada = room.join()
     bob = room.join(BOB)
@@ -375,7 +375,7 @@ def test_a_client_receives_all_presence_again_after_a_reset() -> None:  # W8
     assert received(bob)[-1]["peers"] == {ADA: 1}
 
 
-def test_clients_that_left_are_forgotten_even_if_another_one_stays_in_reset() -> None:  # W8
+def test_clients_that_left_are_forgotten_even_if_another_one_stays_in_reset() -> None:  # W3
     room = Room(3)
     assert room.join(cursor=99).state == "reset"
     for number in range(200):
@@ -387,7 +387,7 @@ def test_clients_that_left_are_forgotten_even_if_another_one_stays_in_reset() ->
     assert len(received(bob)[-1]["peers"]) <= MAX_DEPARTED
 
 
-def test_closing_the_older_socket_of_a_client_keeps_its_presence() -> None:  # W8
+def test_closing_the_older_socket_of_a_client_keeps_its_presence() -> None:  # W3
     room = Room()
     older = room.join(ADA)
     bob = room.join(BOB)
@@ -398,7 +398,7 @@ def test_closing_the_older_socket_of_a_client_keeps_its_presence() -> None:  # W
     assert received(bob) == []
 
 
-def test_departed_clients_are_forgotten_after_all_were_notified() -> None:  # W8
+def test_departed_clients_are_forgotten_after_all_were_notified() -> None:  # W3
     room = Room()
     bob = room.join(BOB)
     for number in range(300):
@@ -409,7 +409,7 @@ def test_departed_clients_are_forgotten_after_all_were_notified() -> None:  # W8
     assert len(room.audience._updates) < 130
 
 
-def test_a_signal_is_delivered_but_not_stored() -> None:  # W8
+def test_a_signal_is_delivered_but_not_stored() -> None:  # W3
     room = Room()
     ada = room.join(ADA)
     bob = room.join(BOB)
@@ -420,7 +420,7 @@ def test_a_signal_is_delivered_but_not_stored() -> None:  # W8
     assert kinds(received(room.join("c" * 32))) == ["welcome"]
 
 
-def test_the_server_sets_the_sender_of_a_message() -> None:  # W230
+def test_the_server_sets_the_sender_of_a_message() -> None:  # W4
     room = Room()
     ada = room.join(ADA, role="reader")
     bob = room.join(BOB)
@@ -439,7 +439,7 @@ def test_the_server_sets_the_sender_of_a_message() -> None:  # W230
     assert received(bob)[0]["users"] == {ADA: {"user": "ada", "role": "reader", "edits": ["note"]}}
 
 
-def test_readers_share_a_rate_limit_that_does_not_affect_editors() -> None:  # W231
+def test_readers_share_a_rate_limit_that_does_not_affect_editors() -> None:  # W11
     room = Room(reader_presence_bytes=100)
     bob = room.join(BOB)
     received(bob)
@@ -451,7 +451,7 @@ def test_readers_share_a_rate_limit_that_does_not_affect_editors() -> None:  # W
     assert len(received(bob)) == 1
 
 
-def test_a_limited_number_of_readers_is_shown() -> None:  # W231
+def test_a_limited_number_of_readers_is_shown() -> None:  # W11
     room = Room(visible_readers=2)
     bob = room.join(BOB)
     received(bob)
@@ -464,7 +464,7 @@ def test_a_limited_number_of_readers_is_shown() -> None:  # W231
     assert received(bob)[0]["peers"] == {readers[0].client: None, readers[2].client: 1}
 
 
-def test_signals_to_a_slow_client_are_bounded() -> None:  # W8
+def test_signals_to_a_slow_client_are_bounded() -> None:  # W3
     room = Room(signals_burst=10_000)
     ada = room.join(ADA)
     bob = room.join(BOB)
@@ -481,19 +481,19 @@ def test_signals_to_a_slow_client_are_bounded() -> None:  # W8
         ("signal", {"topic": "t" * 20_000}),
     ],
 )
-def test_presence_and_signals_are_limited_in_size(type: str, members: dict[str, Any]) -> None:  # W8
+def test_presence_and_signals_are_limited_in_size(type: str, members: dict[str, Any]) -> None:  # W3
     session = Room().join()
     send(session, type, **members)
     assert goodbye(session) == ("too_large", 1009)
 
 
-def test_relayed_messages_are_valid_json() -> None:  # W8
+def test_relayed_messages_are_valid_json() -> None:  # W3
     session = Room().join()
     session.receive('{"type":"presence","state":"\\ud800"}', 1.0)
     assert goodbye(session)[0] == "bad_request"
 
 
-def test_an_expired_token_ends_the_session_and_a_renewed_one_keeps_it() -> None:  # P5, P17
+def test_an_expired_token_ends_the_session_and_a_renewed_one_keeps_it() -> None:  # P8
     session = Room().join(expires=100.0)
     assert send(session, "auth", token="new") == Authenticate("new", after_hello=False)
     received(session)
@@ -508,20 +508,20 @@ def test_an_expired_token_ends_the_session_and_a_renewed_one_keeps_it() -> None:
     assert goodbye(session) == ("unauthenticated", 1008)
 
 
-def test_a_token_of_another_user_does_not_renew() -> None:  # P5
+def test_a_token_of_another_user_does_not_renew() -> None:  # P8
     session = Room().join(expires=100.0)
     session.renew("mallory", "owner", None)
     assert goodbye(session) == ("forbidden", 1008)
 
 
-def test_shutdown_tells_the_client_when_to_reconnect() -> None:  # W9
+def test_shutdown_tells_the_client_when_to_reconnect() -> None:  # W5
     session = Room().join()
     session.shut_down(2.5)
     message, close = received(session)[-2:]
     assert (message["code"], message["retry_after"], close["code"]) == ("restart", 2.5, 1012)
 
 
-def test_a_second_hello_cannot_change_the_user() -> None:  # P8
+def test_a_second_hello_cannot_change_the_user() -> None:  # P12
     room = Room(3)
     session = room.join(cursor=9)
     received(session)
@@ -530,7 +530,7 @@ def test_a_second_hello_cannot_change_the_user() -> None:  # P8
     assert goodbye(session) == ("forbidden", 1008) and (session.user, session.role) == ("ada", "editor")
 
 
-def test_a_slow_handshake_does_not_time_out_after_hello() -> None:  # W2
+def test_a_slow_handshake_does_not_time_out_after_hello() -> None:
     room = Room(3)
     session = ClientSession(Limits(), 0.0)
     send(session, "hello", protocol=1, client=ADA)
@@ -539,7 +539,7 @@ def test_a_slow_handshake_does_not_time_out_after_hello() -> None:  # W2
     assert kinds(received(session)) == ["welcome"]
 
 
-def test_a_client_disconnected_during_the_handshake_gets_no_welcome() -> None:  # W9
+def test_a_client_disconnected_during_the_handshake_gets_no_welcome() -> None:  # W5
     room = Room(3)
     session = ClientSession(Limits(), 0.0)
     send(session, "hello", protocol=1, client=ADA)

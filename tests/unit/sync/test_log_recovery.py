@@ -1,4 +1,4 @@
-"""The log, mutation ids, and recovery after a crash (SPEC L, M18 to M25)."""
+"""The log, mutation ids, and recovery after a crash (SPEC L, M3, M4, M5, M6)."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def _versions(folder: Path) -> list[int]:
         connection.close()
 
 
-def test_versions_follow_each_other_without_gaps(pipeline: WritePipeline, tmp_path: Path) -> None:  # L3
+def test_versions_follow_each_other_without_gaps(pipeline: WritePipeline, tmp_path: Path) -> None:  # L2
     ann = Client(pipeline)
     ann.do(insert("note", "a"))
     ann.do(insert("note", "a"))
@@ -74,7 +74,7 @@ def test_versions_follow_each_other_without_gaps(pipeline: WritePipeline, tmp_pa
     assert _versions(tmp_path) == list(range(1, 54))
 
 
-def test_a_database_behind_its_log_catches_up(pipeline: WritePipeline, tmp_path: Path) -> None:  # L2
+def test_a_database_behind_its_log_catches_up(pipeline: WritePipeline, tmp_path: Path) -> None:  # L5
     ann = Client(pipeline)
     ann.do(insert("note", "a", text="one"))
     pipeline.checkpoint()
@@ -169,7 +169,7 @@ def test_a_damaged_database_file_is_rebuilt(
     again.close()
 
 
-def test_the_log_of_another_project_is_rejected(pipeline: WritePipeline, tmp_path: Path) -> None:  # L9
+def test_the_log_of_another_project_is_rejected(pipeline: WritePipeline, tmp_path: Path) -> None:
     pipeline.close()
     other_connection = databases(tmp_path)
     other_connection.project = "c" * 32
@@ -178,7 +178,7 @@ def test_the_log_of_another_project_is_rejected(pipeline: WritePipeline, tmp_pat
     other_connection.close()
 
 
-def test_a_large_entry_takes_effect_with_its_last_part(pipeline: WritePipeline, tmp_path: Path) -> None:  # L4
+def test_a_large_entry_takes_effect_with_its_last_part(pipeline: WritePipeline, tmp_path: Path) -> None:
     ann = Client(pipeline)
     text = "x" * (PART_BYTES // 4)
     free = {**SCENE["properties"]["note"]["items"]["properties"], "any": {"type": "string"}}
@@ -200,9 +200,7 @@ def test_a_large_entry_takes_effect_with_its_last_part(pipeline: WritePipeline, 
 
 
 @pytest.mark.parametrize("page", [1, 2, 100])
-def test_a_log_that_is_copied_in_pages_is_the_same(
-    pipeline: WritePipeline, tmp_path: Path, page: int
-) -> None:  # L4, K62
+def test_a_log_that_is_copied_in_pages_is_the_same(pipeline: WritePipeline, tmp_path: Path, page: int) -> None:  # K10
     ann = Client(pipeline)
     ann.do(*[insert("note", f"n{i}", any="x" * (PART_BYTES // 4)) for i in range(12)])
     ann.do(update("note", "n1", text="two"))
@@ -220,7 +218,7 @@ def test_a_log_that_is_copied_in_pages_is_the_same(
 
 @pytest.mark.parametrize("kind", ["commits", "part"])
 def test_a_damaged_commit_is_never_returned(pipeline: WritePipeline, tmp_path: Path, kind: str) -> None:
-    # L26
+    # L6
     many = 12 if kind == "part" else 1
     Client(pipeline).do(*[insert("note", f"n{i}", any="x" * (PART_BYTES // 4)) for i in range(many)])
     log = apsw.Connection(str(next(tmp_path.rglob("log.db"))))
@@ -232,7 +230,7 @@ def test_a_damaged_commit_is_never_returned(pipeline: WritePipeline, tmp_path: P
         read_commits(reader, 1, 10, 1 << 20)
 
 
-def test_parts_out_of_order_are_rejected() -> None:  # L4
+def test_parts_out_of_order_are_rejected() -> None:
     entry = msgspec.convert({"seq": 5, "base_version": 0, "at": 0, "commits": [], "outcomes": []}, type=_entry_type())
     big = msgspec.structs.replace(entry, commits=(_commit(b"x" * (2 * PART_BYTES + 10)),))
     bodies = [record.body for record in encode(big)]
@@ -255,7 +253,7 @@ def _commit(json: bytes) -> Any:
     return EncodedCommit(1, json)
 
 
-def test_the_log_digest_is_a_chain_over_the_entries(pipeline: WritePipeline, tmp_path: Path) -> None:  # L7
+def test_the_log_digest_is_a_chain_over_the_entries(pipeline: WritePipeline, tmp_path: Path) -> None:  # L5
     Client(pipeline).do(insert("note", "a"))
     reader = databases(tmp_path).log_reader()
     chained = digests.START
@@ -280,7 +278,7 @@ class _Full(SingleNode):
         return "committed"
 
 
-def test_a_mutation_can_be_retried_after_a_full_disk(tmp_path: Path) -> None:  # L8
+def test_a_mutation_can_be_retried_after_a_full_disk(tmp_path: Path) -> None:  # L3
     replicator = _Full()
     pipeline = new_pipeline(tmp_path, replicator=replicator)
     mutation = Client(pipeline).mutation(insert("note", "a"))
@@ -305,14 +303,14 @@ class _Superseded(SingleNode):
         return "committed"
 
 
-def test_a_superseded_batch_is_dry_run_again_with_the_same_ids(tmp_path: Path) -> None:  # M18
+def test_a_superseded_batch_is_dry_run_again_with_the_same_ids(tmp_path: Path) -> None:  # M3
     pipeline = new_pipeline(tmp_path, replicator=_Superseded())
     assert Client(pipeline).do(insert("note", "a")) == Outcome("committed", 2)
     assert _versions(tmp_path) == [1, 2]
     pipeline.close()
 
 
-def test_a_repeated_mutation_has_one_effect_and_result(pipeline: WritePipeline, tmp_path: Path) -> None:  # M18
+def test_a_repeated_mutation_has_one_effect_and_result(pipeline: WritePipeline, tmp_path: Path) -> None:  # M3
     ann = Client(pipeline)
     good = ann.mutation(insert("note", "a"))
     bad = ann.mutation(insert("note", "a"))
@@ -325,7 +323,7 @@ def test_a_repeated_mutation_has_one_effect_and_result(pipeline: WritePipeline, 
     again.close()
 
 
-def test_an_id_sent_again_with_another_body_is_rejected_and_keeps_its_outcome(pipeline: WritePipeline) -> None:  # M19
+def test_an_id_sent_again_with_another_body_is_rejected_and_keeps_its_outcome(pipeline: WritePipeline) -> None:  # M4
     ann = Client(pipeline)
     good = ann.mutation(insert("note", "a"))
     run_batch(pipeline, [good])
@@ -334,19 +332,19 @@ def test_an_id_sent_again_with_another_body_is_rejected_and_keeps_its_outcome(pi
     assert only_outcome(run_batch(pipeline, [good])) == Outcome("committed", 2)
 
 
-def test_a_client_id_belongs_to_its_first_user(pipeline: WritePipeline) -> None:  # M19
+def test_a_client_id_belongs_to_its_first_user(pipeline: WritePipeline) -> None:  # M4
     Client(pipeline, user="ann").do(insert("note", "a"))
     mallory = Client(pipeline, user="mallory", start=2)
     assert code(mallory.do(insert("note", "b"))) == "foreign_client"
 
 
-def test_a_mutation_that_is_not_processed_claims_no_client_id(pipeline: WritePipeline) -> None:  # M20
+def test_a_mutation_that_is_not_processed_claims_no_client_id(pipeline: WritePipeline) -> None:  # M6
     (answer,) = run_batch(pipeline, [Client(pipeline, user="mallory", start=5).mutation()]).answers
     assert isinstance(answer, OutOfOrder)
     assert Client(pipeline, user="ann").do(insert("note", "a")) == Outcome("committed", 2)
 
 
-def test_a_gap_in_the_counters_is_not_a_rejection(pipeline: WritePipeline) -> None:  # M20
+def test_a_gap_in_the_counters_is_not_a_rejection(pipeline: WritePipeline) -> None:  # M6
     ann = Client(pipeline)
     first, second, third = (ann.mutation(insert("note", name)) for name in "abc")
     answers = run_batch(pipeline, [first, third]).answers
@@ -354,7 +352,7 @@ def test_a_gap_in_the_counters_is_not_a_rejection(pipeline: WritePipeline) -> No
     assert [only_outcome(run_batch(pipeline, [m])).version for m in (second, third)] == [3, 4]
 
 
-def test_a_rejection_consumes_its_counter(pipeline: WritePipeline) -> None:  # M21
+def test_a_rejection_consumes_its_counter(pipeline: WritePipeline) -> None:  # M3
     ann = Client(pipeline)
     bad = ann.mutation(insert("note", "a", size=-1))
     good = ann.mutation(insert("note", "a"))
@@ -363,7 +361,7 @@ def test_a_rejection_consumes_its_counter(pipeline: WritePipeline) -> None:  # M
     assert answers[1] == Outcome("committed", 2)
 
 
-def test_a_client_continues_after_results_that_an_older_log_lacks(pipeline: WritePipeline) -> None:  # M200
+def test_a_client_continues_after_results_that_an_older_log_lacks(pipeline: WritePipeline) -> None:  # M3
     assert Client(pipeline).do(insert("note", "a")) == Outcome("committed", 2)
     ann = Client(pipeline, start=6)
     sixth, seventh = [structs.replace(ann.mutation(insert("note", key)), acked=5) for key in "bc"]
@@ -374,7 +372,7 @@ def test_a_client_continues_after_results_that_an_older_log_lacks(pipeline: Writ
 
 def test_outcomes_are_kept_for_thirty_days_and_at_least_a_thousand(
     pipeline: WritePipeline, tmp_path: Path
-) -> None:  # M24
+) -> None:  # M5
     ann = Client(pipeline)
     early = [ann.mutation(put("note", "a", size=i % 50)) for i in range(1200)]
     run_batch(pipeline, early)
@@ -397,7 +395,7 @@ def test_outcomes_are_kept_for_thirty_days_and_at_least_a_thousand(
 )
 def test_opening_a_project_does_not_read_the_whole_log(
     pipeline: WritePipeline, tmp_path: Path, question: str
-) -> None:  # L2
+) -> None:  # L5
     connection = databases(tmp_path).log_reader()
     plan: Any = connection.execute(f"EXPLAIN QUERY PLAN {question}").fetchall()
     connection.close()
@@ -405,7 +403,7 @@ def test_opening_a_project_does_not_read_the_whole_log(
     assert "TEMP B-TREE" not in details and ("SEARCH" in details or "LIMIT 1" in question), details
 
 
-def test_every_connection_reads_its_pragmas_back(tmp_path: Path, pipeline: WritePipeline) -> None:  # L10
+def test_every_connection_reads_its_pragmas_back(tmp_path: Path, pipeline: WritePipeline) -> None:
     for role in ("dry_run", "apply", "read"):
         connection = databases(tmp_path).data(role)
         assert (connection.pragma("wal_autocheckpoint"), connection.pragma("secure_delete")) == (0, 1)
@@ -413,7 +411,7 @@ def test_every_connection_reads_its_pragmas_back(tmp_path: Path, pipeline: Write
         connection.close()
 
 
-def test_a_file_with_another_page_size_is_rejected(tmp_path: Path) -> None:  # L10
+def test_a_file_with_another_page_size_is_rejected(tmp_path: Path) -> None:
     connection = apsw.Connection(str(tmp_path / "data.db"))
     connection.execute("PRAGMA page_size=8192; CREATE TABLE t(x)")
     connection.close()
@@ -421,7 +419,7 @@ def test_a_file_with_another_page_size_is_rejected(tmp_path: Path) -> None:  # L
         databases(tmp_path).data("apply")
 
 
-def test_rejections_do_not_slow_down_reading_commits(pipeline: WritePipeline, tmp_path: Path) -> None:  # L16
+def test_rejections_do_not_slow_down_reading_commits(pipeline: WritePipeline, tmp_path: Path) -> None:
     ann = Client(pipeline)
     ann.do(insert("note", "a"))
     for _ in range(200):
@@ -441,7 +439,7 @@ def test_rejections_do_not_slow_down_reading_commits(pipeline: WritePipeline, tm
     reader.close()
 
 
-def test_the_log_of_a_busy_project_is_preallocated(pipeline: WritePipeline, tmp_path: Path) -> None:  # L28
+def test_the_log_of_a_busy_project_is_preallocated(pipeline: WritePipeline, tmp_path: Path) -> None:
     ann = Client(pipeline)
     wal = tmp_path / "log.db-wal"
     ann.do(insert("note", "a"))
@@ -452,7 +450,7 @@ def test_the_log_of_a_busy_project_is_preallocated(pipeline: WritePipeline, tmp_
     assert _versions(tmp_path) == list(range(1, 203))
 
 
-def test_a_log_works_without_preallocation(tmp_path: Path) -> None:  # L8
+def test_a_log_works_without_preallocation(tmp_path: Path) -> None:  # L3
     class NoPreallocation(Files):
         rejected = 0
 
@@ -467,7 +465,7 @@ def test_a_log_works_without_preallocation(tmp_path: Path) -> None:  # L8
     pipeline.close()
 
 
-def test_a_clean_close_needs_no_recovery(pipeline: WritePipeline, tmp_path: Path) -> None:  # L2
+def test_a_clean_close_needs_no_recovery(pipeline: WritePipeline, tmp_path: Path) -> None:  # L5
     ann = Client(pipeline)
     run_batch(pipeline, [ann.mutation(put("note", f"n{i}", size=1)) for i in range(100)])
     assert (tmp_path / "log.db-wal").stat().st_size > 0
@@ -485,5 +483,5 @@ def test_a_clean_close_needs_no_recovery(pipeline: WritePipeline, tmp_path: Path
         ("the journal", "the journal"),
     ],
 )
-def test_a_damaged_file_is_named_by_its_path_in_the_data_directory(path: str, message: str) -> None:  # L5
+def test_a_damaged_file_is_named_by_its_path_in_the_data_directory(path: str, message: str) -> None:
     assert str(Damaged(path, "is not itself")) == f"{message}: is not itself"

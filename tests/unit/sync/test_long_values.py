@@ -1,4 +1,4 @@
-"""Log entries share the pieces of long shared texts (SPEC Y740 to Y742)."""
+"""Log entries share the pieces of long shared texts (SPEC Y7, L7)."""
 
 from __future__ import annotations
 
@@ -98,7 +98,7 @@ def type_and_compact(ann: Client, folder: Path, doc: Doc[Any], at: int, deleted:
 
 
 @pytest.mark.parametrize("kind", TEXTS)
-def test_a_small_edit_adds_a_few_kilobytes(ann: Client, tmp_path: Path, kind: str) -> None:  # Y740
+def test_a_small_edit_adds_a_few_kilobytes(ann: Client, tmp_path: Path, kind: str) -> None:  # Y7
     doc: Doc[Any] = Doc(client_id=1)
     ann.do(insert("note", "n"))
     type_and_compact(ann, tmp_path, doc, 0, 0, TEXTS[kind](100_000))
@@ -107,7 +107,7 @@ def test_a_small_edit_adds_a_few_kilobytes(ann: Client, tmp_path: Path, kind: st
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_the_log_returns_the_commits_that_subscribers_got(ann: Client, tmp_path: Path, seed: int) -> None:  # Y741
+def test_the_log_returns_the_commits_that_subscribers_got(ann: Client, tmp_path: Path, seed: int) -> None:
     rng = random.Random(seed)
     value = prose(rng.choice([400, 3_000, 70_000]), seed)
     announced: list[EncodedCommit] = []
@@ -128,7 +128,7 @@ def test_the_log_returns_the_commits_that_subscribers_got(ann: Client, tmp_path:
     assert rows(tmp_path, "SELECT * FROM note ORDER BY id") == before
 
 
-def test_a_diff_does_not_count_the_updates_that_were_replaced() -> None:  # Y741
+def test_a_diff_does_not_count_the_updates_that_were_replaced() -> None:
     row = RowDiff(existed=False)
     data: Row = {"data": bytes(100_000)}
     inserted = row.add(Change("i", UPDATES, ("n", "1"), data, None), 2)
@@ -136,7 +136,7 @@ def test_a_diff_does_not_count_the_updates_that_were_replaced() -> None:  # Y741
     assert inserted > 100_000 and inserted + deleted == 0
 
 
-def test_pieces_are_found_in_an_entry_with_several_parts(ann: Client, tmp_path: Path) -> None:  # Y740, Y741
+def test_pieces_are_found_in_an_entry_with_several_parts(ann: Client, tmp_path: Path) -> None:  # Y7
     value = prose(PART_BYTES + 10_000)
     ann.do(put("note", "n", body=value))
     announced = run_batch(ann.pipeline, [ann.mutation(put("note", "n", body="!" + value))]).commits
@@ -145,7 +145,7 @@ def test_pieces_are_found_in_an_entry_with_several_parts(ann: Client, tmp_path: 
     assert tuple(logged(tmp_path, 2)) == announced
 
 
-def test_a_restore_inside_an_entry_has_only_the_earlier_values(ann: Client, tmp_path: Path) -> None:  # Y741
+def test_a_restore_inside_an_entry_has_only_the_earlier_values(ann: Client, tmp_path: Path) -> None:
     run_batch(ann.pipeline, [ann.mutation(put("note", "n", body=prose(5_000) + ending)) for ending in ("", "hunter2")])
     records = list(records_up_to(log_rows(tmp_path), RestorePoint(version=2)))
     folder = tmp_path / "restored"
@@ -156,7 +156,7 @@ def test_a_restore_inside_an_entry_has_only_the_earlier_values(ann: Client, tmp_
     assert b"hunter2" not in records[-1].body
 
 
-def test_edits_after_a_lost_entry_do_not_refer_to_it(tmp_path: Path) -> None:  # Y742
+def test_edits_after_a_lost_entry_do_not_refer_to_it(tmp_path: Path) -> None:  # L7
     value = prose(5_000)
     with closing(new_pipeline(tmp_path, NOTES)) as pipeline:
         ann = Client(pipeline)

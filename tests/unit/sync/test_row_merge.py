@@ -1,4 +1,4 @@
-"""Merging rows together with what belongs to them (SPEC H21, H22, H600 to H602)."""
+"""Merging rows together with what belongs to them (SPEC H9, H10, H11)."""
 
 from __future__ import annotations
 
@@ -118,32 +118,32 @@ DISPUTES = {
 
 @pytest.mark.parametrize("prefer", SIDES)
 @pytest.mark.parametrize("case", DISPUTES)
-def test_a_kept_row_keeps_what_belongs_to_it(case: str, prefer: Prefer) -> None:  # H600
+def test_a_kept_row_keeps_what_belongs_to_it(case: str, prefer: Prefer) -> None:  # H11
     edit, deletion = DISPUTES[case]
     assert state(merged([edit], [deletion], prefer)) == state(project(edit))
 
 
 @pytest.mark.parametrize("prefer", SIDES)
 @pytest.mark.parametrize("case", DISPUTES)
-def test_a_preferred_deletion_removes_what_belongs_to_the_row(case: str, prefer: Prefer) -> None:  # H601
+def test_a_preferred_deletion_removes_what_belongs_to_the_row(case: str, prefer: Prefer) -> None:  # H10
     edit, deletion = DISPUTES[case]
     assert state(merged([deletion], [edit], prefer)) == state(project(deletion))
 
 
 @pytest.mark.parametrize("case", DISPUTES)
-def test_an_edit_of_what_the_other_side_deleted_is_one_conflict(case: str) -> None:  # H22, H601
+def test_an_edit_of_what_the_other_side_deleted_is_one_conflict(case: str) -> None:  # H10
     for ours, theirs in (DISPUTES[case], DISPUTES[case][::-1]):
         assert len(merge(project(ours), project(theirs), None).conflicts) == 1
 
 
 @pytest.mark.parametrize("prefer", SIDES)
-def test_a_row_that_also_belongs_to_a_deleted_row_stays_deleted(prefer: Prefer) -> None:  # H600
+def test_a_row_that_also_belongs_to_a_deleted_row_stays_deleted(prefer: Prefer) -> None:  # H11
     guest = "DELETE FROM guest WHERE id='g'"
     assert state(merged([RENAME_ROUTE], [DELETE_ROUTE, guest], prefer)) == state(project(RENAME_ROUTE, guest))
 
 
 @pytest.mark.parametrize("prefer", SIDES)
-def test_the_lists_of_two_new_rows_with_the_same_key_are_not_mixed(prefer: Prefer) -> None:  # H602
+def test_the_lists_of_two_new_rows_with_the_same_key_are_not_mixed(prefer: Prefer) -> None:  # H11
     def route(name: str) -> list[str]:
         return [
             f"INSERT INTO route(id, name) VALUES ('x', '{name}')",
@@ -155,14 +155,14 @@ def test_the_lists_of_two_new_rows_with_the_same_key_are_not_mixed(prefer: Prefe
 
 
 @pytest.mark.parametrize("edit", ["UPDATE route SET days=5", "DELETE FROM route"])
-def test_storing_the_default_is_not_a_change(edit: str) -> None:  # H22
+def test_storing_the_default_is_not_a_change(edit: str) -> None:  # H10
     for ours, theirs in (("UPDATE route SET days=1", edit), (edit, "UPDATE route SET days=1")):
         connection = project(ours)
         assert merge(connection, project(theirs), None).conflicts == []
         assert state(connection) == state(project(edit))
 
 
-def test_a_singleton_that_both_sides_got_since_is_merged_by_property() -> None:  # H780
+def test_a_singleton_that_both_sides_got_since_is_merged_by_property() -> None:  # H9
     size = {"type": ["integer", "null"], "default": 5}
     page = {"type": "object", "properties": {"title": TEXT, "size": size}}
     contract = Contract.parse({"type": "object", "properties": {"page": page}})
@@ -187,7 +187,7 @@ def random_edit(random: Random) -> str:
 
 
 @pytest.mark.parametrize("seed", range(150))
-def test_a_random_merge_is_consistent_and_the_same_in_both_directions(seed: int) -> None:  # H21, H22, H600, H601
+def test_a_random_merge_is_consistent_and_the_same_in_both_directions(seed: int) -> None:  # H9, H10, H11
     random = Random(seed)
     preferred, other = ([random_edit(random) for _ in range(random.randint(1, 5))] for _ in SIDES)
     one, two = (merged(preferred, other, prefer) for prefer in SIDES)

@@ -61,15 +61,13 @@ class _Callable:
     [_async, _async_generator, _generator, partial(_async), _Callable(), "text"],
     ids=lambda each: repr(each)[:20],
 )
-def test_async_functions_and_generators_cannot_be_registered(tmp_path: Path, function: Any) -> None:  # M220
+def test_async_functions_and_generators_cannot_be_registered(tmp_path: Path, function: Any) -> None:  # M17
     with pytest.raises(TypeError, match="'tick'"):
         create_app(tmp_path).function("tick")(function)
 
 
 @pytest.mark.parametrize("function", [_async, _generator, _async_generator])
-def test_a_function_that_returns_work_instead_of_doing_it_has_failed(
-    tmp_path: Path, function: Function
-) -> None:  # M220
+def test_a_function_that_returns_work_instead_of_doing_it_has_failed(tmp_path: Path, function: Function) -> None:  # M17
     outcome = call(tmp_path, lambda transaction, args: function(transaction, args))
     assert outcome.rejection is not None and outcome.rejection.code == "failed"
     assert "plain `def`" in outcome.rejection.message
@@ -86,7 +84,7 @@ class _Unprintable(Exception):
      Rejected("failed", ValueError("not a text"))],  # type: ignore[arg-type]
     ids=lambda problem: type(problem).__name__,
 )  # fmt: skip
-def test_any_exception_rejects_the_call(tmp_path: Path, problem: BaseException) -> None:  # M221
+def test_any_exception_rejects_the_call(tmp_path: Path, problem: BaseException) -> None:  # M17
     def raises(transaction: Transaction, args: Any) -> None:
         raise problem
 
@@ -113,14 +111,14 @@ def _stubborn(transaction: Transaction, args: Any) -> None:
     [_loop, _stubborn, lambda transaction, args: time.sleep(4), lambda transaction, args: transaction.execute(ENDLESS)],
     ids=["loop", "catches", "blocks", "sql"],
 )
-def test_an_endless_function_ends_at_its_time_limit(tmp_path: Path, function: Function) -> None:  # M222
+def test_an_endless_function_ends_at_its_time_limit(tmp_path: Path, function: Function) -> None:  # M17
     started = time.monotonic()
     outcome = call(tmp_path, function)
     assert outcome.rejection is not None and outcome.rejection.code == "over_budget"
     assert "time limit of 1 s" in outcome.rejection.message and time.monotonic() - started < 3.5
 
 
-def test_a_transaction_is_unusable_after_its_function(tmp_path: Path) -> None:  # M222
+def test_a_transaction_is_unusable_after_its_function(tmp_path: Path) -> None:  # M17
     kept: list[Transaction] = []
     pipeline = new_pipeline(tmp_path, functions={"keep": lambda transaction, args: kept.append(transaction)})
     assert Client(pipeline).call("keep").kind == "no_op"
@@ -129,13 +127,13 @@ def test_a_transaction_is_unusable_after_its_function(tmp_path: Path) -> None:  
     pipeline.close()
 
 
-def test_threads_end_with_their_event_loop(tmp_path: Path) -> None:  # M222
+def test_threads_end_with_their_event_loop(tmp_path: Path) -> None:
     before = threading.enumerate()
     call(tmp_path, _loop)
     assert not [each for each in threading.enumerate() if each.name == "function try" and each not in before]
 
 
-def test_stopping_a_function_that_has_just_ended_stops_no_other_thread() -> None:  # M222
+def test_stopping_a_function_that_has_just_ended_stops_no_other_thread() -> None:
     """The system gives the id of an ended thread to a new one."""
     proceed = threading.Event()
     over = threading.Event()

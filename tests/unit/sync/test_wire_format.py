@@ -1,4 +1,4 @@
-"""The wire format of pushes and commits. The TypeScript tests use the same vectors (SPEC M25, W30, W31)."""
+"""The wire format of pushes and commits. The TypeScript tests use the same vectors (SPEC Q1, W1)."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def _stored(column: str, sql: str) -> Any:
 
 
 @pytest.mark.parametrize("vector", VALUES["values"], ids=lambda vector: vector["name"])
-def test_values_are_encoded_as_in_the_test_vectors(vector: dict[str, Any]) -> None:  # W30
+def test_values_are_encoded_as_in_the_test_vectors(vector: dict[str, Any]) -> None:  # Q1
     stored = _stored(vector["column"], vector["sql"])
     wire = encode_value(stored, vector["column"] == "ANY")
     assert json.loads(msgspec.json.encode(wire)) == vector["wire"]
@@ -56,7 +56,7 @@ def test_values_are_encoded_as_in_the_test_vectors(vector: dict[str, Any]) -> No
 
 
 @pytest.mark.parametrize("wire", VALUES["rejected"], ids=repr)
-def test_invalid_values_are_rejected(wire: Any) -> None:  # W30
+def test_invalid_values_are_rejected(wire: Any) -> None:  # Q1
     with pytest.raises(ValueError):
         decode_value(wire["wire"] if isinstance(wire, dict) and "wire" in wire else wire)
 
@@ -92,13 +92,13 @@ values = st.one_of(
 
 
 @given(values)
-def test_values_keep_their_types(value: Any) -> None:  # W30
+def test_values_keep_their_types(value: Any) -> None:  # Q1
     back = decode_value(msgspec.json.decode(msgspec.json.encode(encode_value(value))))
     assert back == value and type(back) is type(value)
 
 
 @given(st.dictionaries(st.text(max_size=5), values, max_size=4), st.lists(values, min_size=1, max_size=3))
-def test_a_commit_round_trips_through_its_bytes(row: dict[str, Any], key: list[Any]) -> None:  # L7
+def test_a_commit_round_trips_through_its_bytes(row: dict[str, Any], key: list[Any]) -> None:  # L5
     changes = (Change("i", "t", tuple(key), row, None), Change("u", "t", tuple(key), row, row))
     commit = Commit(7, 123, "ann", "edit", changes, MutationId(CLIENT, 3), "drag")
     assert decode_commit(encode_commit(commit, {"t": dict.fromkeys(row, "ANY")}).json) == commit
@@ -124,18 +124,18 @@ def push(changes: str, **more: Any) -> Any:
         "null",
     ],
 )
-def test_a_push_with_an_invalid_body_is_rejected_under_its_id(changes: str) -> None:  # M21
+def test_a_push_with_an_invalid_body_is_rejected_under_its_id(changes: str) -> None:  # M3
     mutation = push(changes)
     assert mutation.id == (CLIENT, 1)
     assert mutation.rejection is not None and mutation.rejection.code == "invalid" and mutation.rejection.message
 
 
-def test_a_push_with_too_many_operations_is_rejected() -> None:  # M28
+def test_a_push_with_too_many_operations_is_rejected() -> None:  # M15
     mutation = push("[" + ",".join(['["d","t",["a"]]'] * (MAX_OPERATIONS + 1)) + "]")
     assert mutation.rejection is not None and mutation.rejection.code == "too_large"
 
 
-def test_other_threads_run_while_a_large_push_is_decoded() -> None:  # M28
+def test_other_threads_run_while_a_large_push_is_decoded() -> None:
     changes = "[" + ",".join(['["d","t",["a"]]'] * (MAX_OPERATIONS + 1)) + "]"
     decoding = threading.Thread(target=push, args=[changes])
     ticks = 0
@@ -161,7 +161,7 @@ def test_other_threads_run_while_a_large_push_is_decoded() -> None:  # M28
         b"\xff\xfe",
     ],
 )
-def test_a_message_without_a_readable_id_is_a_bad_request(raw: bytes) -> None:  # W31
+def test_a_message_without_a_readable_id_is_a_bad_request(raw: bytes) -> None:  # W1
     with pytest.raises(BadRequest) as caught:
         decode_push(raw, "ann")
     assert str(caught.value)
@@ -170,24 +170,24 @@ def test_a_message_without_a_readable_id_is_a_bad_request(raw: bytes) -> None:  
 @pytest.mark.parametrize(
     "fault", ['"tag": "half of an emoji: \\ud83d"', '"call": "f", "args": {"text": "\\ude00"}', '"tag": 7']
 )
-def test_a_partly_unreadable_push_is_rejected_under_its_id(fault: str) -> None:  # W31
+def test_a_partly_unreadable_push_is_rejected_under_its_id(fault: str) -> None:  # W1
     text = f'{{"type":"push","id":["{CLIENT}",1],{fault}}}'
     mutation = decode_push(text, "ann")
     assert mutation.id == (CLIENT, 1) and mutation.rejection is not None and mutation.rejection.code == "invalid"
     assert mutation == decode_push(text.encode(), "ann")
 
 
-def test_the_hash_of_a_push_covers_its_content() -> None:  # M19
+def test_the_hash_of_a_push_covers_its_content() -> None:  # M4
     one = push('[["d","t",["a"]]]')
     two = push('[["d","t",["b"]]]')
     assert one.body_hash == push('[["d","t",["a"]]]').body_hash != two.body_hash
     assert push('[["d","t",["a"]]]', tag="drag").body_hash != one.body_hash
 
 
-def test_a_column_can_be_called_proto() -> None:  # W30
+def test_a_column_can_be_called_proto() -> None:  # Q1
     mutation = push('[["u", "t", ["a"], {"__proto__": 1}]]')
     assert isinstance(mutation.body, Edit) and dict(mutation.body.operations[0].values) == {"__proto__": 1}
 
 
-def test_rejected_is_a_sharelite_error() -> None:  # W31
+def test_rejected_is_a_sharelite_error() -> None:
     assert Rejected("invalid", "why").rejection().code == "invalid"

@@ -1,4 +1,4 @@
-"""Importing databases of other programs: what is copied, how it is converted, what is rejected (SPEC J1 to J7)."""
+"""Importing databases of other programs: what is copied, how it is converted, what is rejected (SPEC J1, J2, J3)."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ def test_a_view_is_not_mistaken_for_a_table(tmp_path: Path) -> None:  # J1
     assert list(import_path(path)[0].rows) == ["good"]
 
 
-def test_a_table_without_a_usable_key_gets_a_hidden_one(tmp_path: Path) -> None:  # J2
+def test_a_table_without_a_usable_key_gets_a_hidden_one(tmp_path: Path) -> None:  # J1
     sql = """CREATE TABLE none(a); INSERT INTO none(rowid, a) VALUES(7,'x');
         CREATE TABLE nulls(a TEXT PRIMARY KEY); INSERT INTO nulls VALUES(NULL),(NULL),('a');
         CREATE TABLE reals(a REAL PRIMARY KEY); INSERT INTO reals VALUES(1.5);
@@ -98,7 +98,7 @@ def test_a_table_without_a_usable_key_gets_a_hidden_one(tmp_path: Path) -> None:
 )  # fmt: skip
 def test_a_column_type_is_inferred_from_its_values(
     tmp_path: Path, declared: str, values: str, expected: str
-) -> None:  # J3
+) -> None:  # J1
     found, base = import_sql(
         tmp_path, f"CREATE TABLE t(k INTEGER PRIMARY KEY, a {declared}); INSERT INTO t(a) VALUES({values})"
     )
@@ -107,7 +107,7 @@ def test_a_column_type_is_inferred_from_its_values(
     assert rows(base, "SELECT a FROM t ORDER BY k") == before
 
 
-def test_imported_infinities_become_null_and_are_reported(tmp_path: Path) -> None:  # J3, J5
+def test_imported_infinities_become_null_and_are_reported(tmp_path: Path) -> None:  # J1, J2
     found, base = import_sql(
         tmp_path, "CREATE TABLE t(a REAL NOT NULL); INSERT INTO t VALUES(9e999),(-9e999),(-0.0),(1)"
     )
@@ -115,7 +115,7 @@ def test_imported_infinities_become_null_and_are_reported(tmp_path: Path) -> Non
     assert ("infinity", "t.a") in {(item.kind, item.name) for item in found.skipped}
 
 
-def test_invalid_utf8_is_replaced_and_reported(tmp_path: Path) -> None:  # J5
+def test_invalid_utf8_is_replaced_and_reported(tmp_path: Path) -> None:  # J2
     found, base = import_sql(
         tmp_path, "CREATE TABLE t(a TEXT, b); INSERT INTO t VALUES(CAST(x'41ff42' AS TEXT), x'ff'),('ü',1)"
     )
@@ -129,7 +129,7 @@ OMISSION_REASONS = {
 }  # fmt: skip
 
 
-def test_a_default_is_imported_or_listed_as_omitted(tmp_path: Path) -> None:  # J5, Q18
+def test_a_default_is_imported_or_listed_as_omitted(tmp_path: Path) -> None:  # J2
     columns = ", ".join(f"c{number} DECIMAL DEFAULT {text}" for number, text in enumerate(OMISSION_REASONS))
     found, _ = import_sql(
         tmp_path, f"CREATE TABLE t(id INTEGER PRIMARY KEY, {columns}, big INTEGER DEFAULT 9007199254740993)"
@@ -139,7 +139,7 @@ def test_a_default_is_imported_or_listed_as_omitted(tmp_path: Path) -> None:  # 
     assert [item.name for item in found.skipped if item.kind == "default"] == ["t.c0", "t.c1", "t.c2", "t.big"]
 
 
-def test_not_null_is_kept_if_the_default_can_be_imported(tmp_path: Path) -> None:  # J5, Q18
+def test_not_null_is_kept_if_the_default_can_be_imported(tmp_path: Path) -> None:  # J2
     found, _ = import_sql(tmp_path, """CREATE TABLE t(id INTEGER PRIMARY KEY, price REAL NOT NULL DEFAULT 5,
         computed REAL NOT NULL DEFAULT (1+1), empty REAL NOT NULL DEFAULT NULL,
         up NOT NULL DEFAULT 0 REFERENCES t(id) ON DELETE SET NULL)""")  # fmt: skip
@@ -149,13 +149,13 @@ def test_not_null_is_kept_if_the_default_can_be_imported(tmp_path: Path) -> None
     assert reasons["t.computed"] == "a contract cannot express 1+1, so the column may be NULL"
 
 
-def test_references_ignore_the_case_of_names(tmp_path: Path) -> None:  # J6
+def test_references_ignore_the_case_of_names(tmp_path: Path) -> None:  # J1
     sql = "CREATE TABLE users(id INTEGER PRIMARY KEY); CREATE TABLE pet(owner INTEGER REFERENCES Users(ID))"
     found, _ = import_sql(tmp_path, sql)
     assert [link.target for link in Contract.parse(found.contract).tables["pet"].foreign_keys] == [("id",)]
 
 
-def test_autoincrement_keys_of_the_file_are_not_reused(tmp_path: Path) -> None:  # J5, Q18
+def test_autoincrement_keys_of_the_file_are_not_reused(tmp_path: Path) -> None:  # J2
     sql = """CREATE TABLE "_t"(id INTEGER PRIMARY KEY AUTOINCREMENT, a); INSERT INTO "_t"(a) VALUES(1),(2),(3);
         DELETE FROM "_t" WHERE id=3; CREATE TABLE none(id INTEGER PRIMARY KEY AUTOINCREMENT);
         CREATE TABLE gone(id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO gone VALUES(7); DELETE FROM gone"""
@@ -163,7 +163,7 @@ def test_autoincrement_keys_of_the_file_are_not_reused(tmp_path: Path) -> None: 
     assert rows(base, "SELECT name, seq FROM sqlite_sequence ORDER BY name") == [("gone", 7), ("t", 3)]
 
 
-def test_invalid_names_are_changed_and_the_originals_recorded(tmp_path: Path) -> None:  # J4
+def test_invalid_names_are_changed_and_the_originals_recorded(tmp_path: Path) -> None:  # J1
     sql = """CREATE TABLE "a.b"("_x", "x", "c.d" INTEGER PRIMARY KEY);
         CREATE TABLE "a-b"("Ä", "ä", ""); CREATE TABLE p_full(a)"""
     tables = Contract.parse(import_sql(tmp_path, sql)[0].contract).tables
@@ -176,7 +176,7 @@ def test_invalid_names_are_changed_and_the_originals_recorded(tmp_path: Path) ->
     assert [column.original_name for column in tables["a-b"].properties] == ["Ä", "ä", ""]
 
 
-def test_omitted_parts_are_listed_with_a_reason(tmp_path: Path) -> None:  # J5
+def test_omitted_parts_are_listed_with_a_reason(tmp_path: Path) -> None:  # J2
     skipped = {(each.kind, each.name) for each in import_sql(tmp_path, SAMPLE)[0].skipped}
     assert {
         ("view", "names"), ("trigger", "loud"), ("virtual table", "search"), ("shadow table", "search_content"),
@@ -204,7 +204,7 @@ CREATE TRIGGER rtree_wells_geom_insert AFTER INSERT ON wells WHEN (new.geom NOT 
 """
 
 
-def test_a_geopackage_is_imported_with_its_layers_and_without_its_index(tmp_path: Path) -> None:  # J1, J5
+def test_a_geopackage_is_imported_with_its_layers_and_without_its_index(tmp_path: Path) -> None:  # J1, J2
     found, base = import_sql(tmp_path, GEOPACKAGE)
     assert found.rows == {"gpkg_spatial_ref_sys": 1, "gpkg_contents": 1, "wells": 1}
     ((name, depth, geometry),) = rows(base, "SELECT name, depth, geom FROM wells")
@@ -213,7 +213,7 @@ def test_a_geopackage_is_imported_with_its_layers_and_without_its_index(tmp_path
     assert {("virtual table", "rtree_wells_geom"), ("trigger", "rtree_wells_geom_insert")} <= skipped
 
 
-def test_a_generated_column_that_cannot_be_run_here_is_left_out(tmp_path: Path) -> None:  # J5
+def test_a_generated_column_that_cannot_be_run_here_is_left_out(tmp_path: Path) -> None:  # J2
     path = tmp_path / "f.db"
     connection = apsw.Connection(str(path))
     connection.create_scalar_function("mine", lambda *values: values[0], deterministic=True)
@@ -224,7 +224,7 @@ def test_a_generated_column_that_cannot_be_run_here_is_left_out(tmp_path: Path) 
     assert [item.name for item in found.skipped] == ["t.b"]
 
 
-def test_valid_references_are_imported_with_their_actions(tmp_path: Path) -> None:  # J6
+def test_valid_references_are_imported_with_their_actions(tmp_path: Path) -> None:  # J1
     sql = """CREATE TABLE p(a TEXT, b INTEGER, u UNIQUE, PRIMARY KEY(a, b)); INSERT INTO p VALUES('x',1,'u'),('x',2,7);
         CREATE TABLE c(b INTEGER, a TEXT, u, w TEXT COLLATE NOCASE,
           FOREIGN KEY(b, a) REFERENCES p(b, a) ON DELETE CASCADE, FOREIGN KEY(u) REFERENCES P(u) ON UPDATE SET NULL);
@@ -237,7 +237,7 @@ def test_valid_references_are_imported_with_their_actions(tmp_path: Path) -> Non
     assert tables["empty"].types["u"] == tables["p"].types["u"] == "ANY"
 
 
-def test_a_reference_that_holds_only_without_regard_to_case_is_dropped(tmp_path: Path) -> None:  # J6
+def test_a_reference_that_holds_only_without_regard_to_case_is_dropped(tmp_path: Path) -> None:  # J1
     sql = """CREATE TABLE p(a TEXT COLLATE NOCASE PRIMARY KEY); INSERT INTO p VALUES('Rome');
         CREATE TABLE c(a TEXT REFERENCES p(a)); INSERT INTO c VALUES('rome')"""
     found, base = import_sql(tmp_path, sql)
@@ -268,13 +268,13 @@ def test_the_row_digest_does_not_depend_on_the_number_of_processes(tmp_path: Pat
     connection.close()
 
 
-def test_a_file_that_is_not_a_database_is_rejected(tmp_path: Path) -> None:  # J7
+def test_a_file_that_is_not_a_database_is_rejected(tmp_path: Path) -> None:  # J3
     for name, content in {"empty": b"", "text": b"id,name\n1,a\n", "zeros": bytes(4096)}.items():
         (tmp_path / name).write_bytes(content)
         assert "not a SQLite database" in rejection(tmp_path / name)
 
 
-def test_a_damaged_file_is_rejected_with_the_reason(tmp_path: Path) -> None:  # J7
+def test_a_damaged_file_is_rejected_with_the_reason(tmp_path: Path) -> None:  # J3
     path = create_database(tmp_path / "f.db", SAMPLE)
     content = bytearray(path.read_bytes())
     content[2 * 4096 : 3 * 4096] = b"\xee" * 4096
@@ -282,14 +282,14 @@ def test_a_damaged_file_is_rejected_with_the_reason(tmp_path: Path) -> None:  # 
     assert "damaged" in rejection(path)
 
 
-def test_a_file_that_a_contract_cannot_hold_is_rejected_clearly(tmp_path: Path) -> None:  # J7
+def test_a_file_that_a_contract_cannot_hold_is_rejected_clearly(tmp_path: Path) -> None:  # J3
     tables = ";".join(f"CREATE TABLE t{number}(a, b, c)" for number in range(3000))
     assert "3,000 tables, 9,000 columns" in rejection(create_database(tmp_path / "many.db", tables))
     wide = ", ".join(f"c{number}" for number in range(1950))
     assert "more than 1,900 columns" in rejection(create_database(tmp_path / "wide.db", f"CREATE TABLE t({wide})"))
 
 
-def test_a_file_that_violates_its_own_keys_is_rejected(tmp_path: Path) -> None:  # J7
+def test_a_file_that_violates_its_own_keys_is_rejected(tmp_path: Path) -> None:  # J3
     path = create_database(
         tmp_path / "f.db", "CREATE TABLE t(a TEXT, b); CREATE UNIQUE INDEX u ON t(a); INSERT INTO t VALUES('x',1)"
     )
@@ -305,7 +305,7 @@ def test_a_file_that_violates_its_own_keys_is_rejected(tmp_path: Path) -> None: 
     assert "UNIQUE constraints" in rejection(path)
 
 
-def test_an_endless_expression_times_out(tmp_path: Path) -> None:  # J7
+def test_an_endless_expression_times_out(tmp_path: Path) -> None:  # J3
     sql = """CREATE TABLE t(a, g AS (length(replace(hex(zeroblob(200000)), '0', hex(a)))));
         WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n WHERE i<1000) INSERT INTO t SELECT i FROM n"""
     path = create_database(tmp_path / "slow.db", sql)
@@ -323,13 +323,13 @@ def read_mutants(folder: Path, count: int, seed: int, **options: Any) -> dict[st
     return found
 
 
-def test_damaged_files_are_read_or_rejected_and_nothing_else_happens(tmp_path: Path) -> None:  # J7
+def test_damaged_files_are_read_or_rejected_and_nothing_else_happens(tmp_path: Path) -> None:  # J3
     ends = read_mutants(tmp_path, 100, 1)
     assert set(ends) <= {"made", "rejected"} and min(ends.values()) > 10
 
 
 @pytest.mark.long
-def test_ten_thousand_damaged_files_are_read_or_rejected(tmp_path: Path) -> None:  # J7
+def test_ten_thousand_damaged_files_are_read_or_rejected(tmp_path: Path) -> None:  # J3
     for seed in range(10):
         ends = read_mutants(tmp_path / str(seed), 1000, 100 + seed, **FILE_FORMATS[seed % len(FILE_FORMATS)])
         assert set(ends) <= {"made", "rejected"} and min(ends.values()) > 100

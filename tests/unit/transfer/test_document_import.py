@@ -1,4 +1,4 @@
-"""Importing documents as rows: CSV, JSON, NDJSON, GeoJSON, whole trees; each error names its place (SPEC J11)."""
+"""Importing documents as rows: CSV, JSON, NDJSON, GeoJSON, whole trees; each error names its place (SPEC J5)."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ def errors(*given: Any, **more: Any) -> list[str]:
     return [str(error) for error in raised.value.locations]
 
 
-def test_csv_fills_columns_by_their_names_also_inside_of_objects() -> None:  # J11
+def test_csv_fills_columns_by_their_names_also_inside_of_objects() -> None:
     names = "id,name,people,open,any,tags,position.lon\r\n"
     text = names + 'a,"Rome, ""eternal""",3,true,1.5,"[""x""]",12.5\r\nb,Oslo,,no,x,,\r\n'
     assert changes(read(text, "csv")) == [
@@ -82,7 +82,7 @@ def test_csv_fills_columns_by_their_names_also_inside_of_objects() -> None:  # J
     ]  # fmt: skip
 
 
-def test_a_byte_order_mark_and_lines_inside_of_quotes_do_not_shift_line_numbers() -> None:  # J11
+def test_a_byte_order_mark_and_lines_inside_of_quotes_do_not_shift_line_numbers() -> None:  # J5
     text = '\ufeffid,name,people\na,"two\nlines",1\nb,Oslo,many\nc,,1\nd,x\n'
     assert errors(text, "csv") == [
         "line 4, /people: must be a number, not 'many'",
@@ -91,7 +91,7 @@ def test_a_byte_order_mark_and_lines_inside_of_quotes_do_not_shift_line_numbers(
     ]
 
 
-def test_only_json_numbers_are_read_as_numbers() -> None:  # J11
+def test_only_json_numbers_are_read_as_numbers() -> None:
     """Article numbers, and words that Python would parse as numbers, stay text."""
     texts = ["12_34", "007", "nan", "1e999", "12345678901234567890", " 1"]
     found = read("id,name,any\n" + "".join(f"{text},x,{text}\n" for text in [*texts, "-2.5e0"]), "csv")
@@ -102,25 +102,25 @@ def test_only_json_numbers_are_read_as_numbers() -> None:  # J11
     ]
 
 
-def test_a_duplicate_column_is_reported_with_its_line() -> None:  # J11
+def test_a_duplicate_column_is_reported_with_its_line() -> None:  # J5
     assert errors("\nid,name,name\na,x,y\n", "csv") == ["line 2: has the column 'name' 2 times"]
 
 
-def test_unknown_columns_are_reported_with_the_valid_names() -> None:  # J11
+def test_unknown_columns_are_reported_with_the_valid_names() -> None:  # J5
     assert "no property 'colour'; it has id, name, people" in errors("id,colour\na,b\n", "csv")[0]
     assert "it has place, keyless" in errors("id\n", "csv", table="plaec")[0]
 
 
-def test_an_empty_csv_file_is_reported() -> None:  # J11
+def test_an_empty_csv_file_is_reported() -> None:  # J5
     assert errors("\n", "csv") == errors("", "csv") == ["line 1: the first line must contain the column names"]
 
 
-def test_invalid_utf8_is_reported_with_its_line() -> None:  # J11
+def test_invalid_utf8_is_reported_with_its_line() -> None:  # J5
     assert errors(b"id,name\na,b\nb,\xff\n", "csv") == [f"line 3: {NOT_UTF8}"]
     assert errors(b'[{"id": "\xff"}]', "json") == [f"byte 9: {NOT_UTF8}"]
 
 
-def test_json_rows_have_locations_in_the_document() -> None:  # J11
+def test_json_rows_have_locations_in_the_document() -> None:  # J5
     assert errors([{"id": "a", "name": "x"}, {"id": "b", "name": ""}, 3], "json") == [
         '/1/name: "" is shorter than 1 character',
         "/2: must be an object",
@@ -128,14 +128,14 @@ def test_json_rows_have_locations_in_the_document() -> None:  # J11
     assert errors("[1,\n  ]", "json")[0].startswith("line 2, column 3")
 
 
-def test_ndjson_rows_have_their_line_number() -> None:  # J11
+def test_ndjson_rows_have_their_line_number() -> None:  # J5
     text = '{"id":"a","name":"x"}\n\n{"id":"b"}\n{"id":\n{"id":"c","name":"y","people":NaN}\n'
     found = errors(text, "ndjson")
     assert [line.split(":")[0] for line in found] == ["line 3, /name", "line 4", "line 5"]
     assert len(read('\ufeff{"id":"a","name":"x"}\n', "ndjson")) == 1
 
 
-def test_points_fill_the_longitude_and_latitude_columns() -> None:  # J11
+def test_points_fill_the_longitude_and_latitude_columns() -> None:
     feature = {
         "type": "Feature",
         "id": 7,
@@ -147,7 +147,7 @@ def test_points_fill_the_longitude_and_latitude_columns() -> None:  # J11
     assert change == ["i", "place", ["7"], {"name": "Rome", **position}]
 
 
-def test_a_property_without_a_column_is_kept_or_rejected_with_its_location() -> None:  # J260
+def test_a_property_without_a_column_is_kept_or_rejected_with_its_location() -> None:  # J5
     oslo = {"name": "Oslo", "people": 700000, "mayor": None}
     point = {"type": "Point", "coordinates": [10.7, 59.9]}
     document = {"type": "Feature", "id": "1", "geometry": point, "properties": oslo, "source": "osm"}
@@ -161,7 +161,7 @@ def test_a_property_without_a_column_is_kept_or_rejected_with_its_location() -> 
     ]
 
 
-def test_other_geometries_are_kept_if_a_column_can_hold_them() -> None:  # J11
+def test_other_geometries_are_kept_if_a_column_can_hold_them() -> None:
     line = {"type": "LineString", "coordinates": [[1, 2], [3, 4]]}
     features = [{"id": "r", "properties": {"name": "pipeline"}, "geometry": line}]
     (change,) = changes(read({"features": features}, "geojson"))
@@ -169,14 +169,14 @@ def test_other_geometries_are_kept_if_a_column_can_hold_them() -> None:  # J11
     assert "no column for a LineString" in errors({"features": features}, "geojson", "keyless")[0]
 
 
-def test_rows_without_a_key_of_their_own_get_one() -> None:  # J11
+def test_rows_without_a_key_of_their_own_get_one() -> None:
     assert changes(read([{"a": "x"}, {"a": "y", "_rowid_": 9}], "json", "keyless")) == [
         ["i", "keyless", [1], {"a": "x"}],
         ["i", "keyless", [9], {"a": "y"}],
     ]
 
 
-def test_a_tree_is_imported_parents_first_and_singletons_are_updated() -> None:  # J11
+def test_a_tree_is_imported_parents_first_and_singletons_are_updated() -> None:
     tree = {
         "note": [{"id": "n", "layer": "l", "points": [{"id": "p", "x": 1}]}],
         "layer": [{"id": "l"}],
@@ -191,20 +191,20 @@ def test_a_tree_is_imported_parents_first_and_singletons_are_updated() -> None: 
     assert errors({"nothing": []}, "json", table=None, contract=SCENE) == ["/nothing: the contract has no such table"]
 
 
-def test_batches_hold_whole_rows() -> None:  # J11
+def test_batches_hold_whole_rows() -> None:
     tree = [{"id": f"n{number}", "points": [{"id": "p"}, {"id": "q"}]} for number in range(5)]
     found = read(tree, "json", "note", SCENE)
     assert [len(batch) for batch in batches(found, 6, 1 << 20)] == [2, 2, 1]
     assert [len(batch) for batch in batches(found, 1000, 1)] == [1] * 5
 
 
-def test_server_errors_are_reported_with_their_location_in_the_document() -> None:  # J11
+def test_server_errors_are_reported_with_their_location_in_the_document() -> None:  # J5
     found = read("id,name\na,x\nb,y\n", "csv")
     located = locate_errors(found, [{"table": "place", "key": ["b"], "message": "already exists"}, {"message": "else"}])
     assert list(map(str, located)) == ["line 3: already exists", "the server: else"]
 
 
-def test_a_duplicate_key_is_reported_with_both_locations() -> None:  # J11, J25
+def test_a_duplicate_key_is_reported_with_both_locations() -> None:  # J5, J7
     layers = [{"id": "a"}, {"id": "b"}, {"id": "a"}]
     notes = [{"id": "n", "layer": "a", "points": [{"id": "p"}, {"id": "p"}]}]
     with pytest.raises(InvalidDocument) as rejected:
@@ -215,7 +215,7 @@ def test_a_duplicate_key_is_reported_with_both_locations() -> None:  # J11, J25
     ]
 
 
-def test_properties_with_an_initial_value_can_be_omitted() -> None:  # J11, M13
+def test_properties_with_an_initial_value_can_be_omitted() -> None:
     contract = json.loads(json.dumps(PLACES))
     contract["properties"]["place"]["items"]["properties"]["name"]["x-sql"] = {"initial": "somewhere"}
     (item,) = read("id,people\na,3\n", "csv", contract=contract)

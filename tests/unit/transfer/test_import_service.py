@@ -1,4 +1,4 @@
-"""Imports on a disk that is full (SPEC J8)."""
+"""Imports on a disk that is full (SPEC J4)."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.support.in_process_workers import workers_on
 from tests.unit.catalog.test_catalog import run
 
 
-def test_an_import_can_be_finished_once_the_disk_has_space_again(tmp_path: Path) -> None:  # J8
+def test_an_import_can_be_finished_once_the_disk_has_space_again(tmp_path: Path) -> None:  # J4
     content = database_bytes(tmp_path / "sample.db", SAMPLE)
     steps = Steps(fault="full")
 

@@ -83,7 +83,7 @@ def foreign(path: Path, given: list[tuple[str, list[str], list[str], bool, list[
 
 @settings(suppress_health_check=list(HealthCheck))
 @given(FILES)
-def test_a_random_file_round_trips(given: list[Any]) -> None:  # J1, J4, J12, J13
+def test_a_random_file_round_trips(given: list[Any]) -> None:  # J1, J9
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         foreign(folder / "in.db", given)
@@ -141,7 +141,7 @@ def describe(path: Path) -> dict[str, Any]:
 
 @settings(suppress_health_check=list(HealthCheck))
 @given(databases())
-def test_a_random_database_is_the_same_after_import_and_export(statements: list[str]) -> None:  # J261
+def test_a_random_database_is_the_same_after_import_and_export(statements: list[str]) -> None:  # J10
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         connection = apsw.Connection(str(folder / "0.db"))
@@ -162,7 +162,7 @@ def test_a_random_database_is_the_same_after_import_and_export(statements: list[
 
 @settings(suppress_health_check=list(HealthCheck))
 @given(st.lists(st.tuples(st.sampled_from(DECLARED), CELLS, CELLS), min_size=1, max_size=5))
-def test_later_writes_keep_their_values_under_any_declared_type(given: list[Any]) -> None:  # J12, J13
+def test_later_writes_keep_their_values_under_any_declared_type(given: list[Any]) -> None:  # J9
     declared, before, after = map(list, zip(*given, strict=True))
     columns = [f"c{number}" for number in range(len(given))]
     with tempfile.TemporaryDirectory() as name:
@@ -212,7 +212,7 @@ def from_csv(contract: Contract, exported: bytes) -> apsw.Connection:
 
 @settings(suppress_health_check=list(HealthCheck))
 @given(FILES)
-def test_a_random_file_round_trips_through_csv(given: list[Any]) -> None:  # J11, J15
+def test_a_random_file_round_trips_through_csv(given: list[Any]) -> None:  # J11
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         foreign(folder / "in.db", given)
@@ -227,13 +227,13 @@ def test_a_random_file_round_trips_through_csv(given: list[Any]) -> None:  # J11
 
 
 @given(st.lists(st.lists(st.text('a",\r\n ', max_size=4), min_size=1, max_size=3), max_size=4))
-def test_csv_of_other_programs_is_parsed_correctly(rows: list[list[str]]) -> None:  # J11
+def test_csv_of_other_programs_is_parsed_correctly(rows: list[list[str]]) -> None:
     out = io.StringIO(newline="")
     csv.writer(out).writerows(rows)
     assert [[cell.text for cell in cells] for _, cells in csv_format.read(out.getvalue())] == rows
 
 
-def test_other_programs_parse_long_csv_correctly() -> None:  # J15
+def test_other_programs_parse_long_csv_correctly() -> None:  # J11
     rng = random.Random(1)
     texts = [None, "", "plain", "Zürich \U0001f30d", 'a "b"', ",", "\r", "one\ntwo", "\x00,", "long " * 2000]
     rows = [rng.choices(texts, [9, 9, 900, 90, 9, 9, 9, 9, 9, 1], k=2) for _ in range(60_000)]
@@ -285,7 +285,7 @@ def assert_round_trip(contract: Contract, connection: apsw.Connection) -> None:
 
 @settings(suppress_health_check=list(HealthCheck))
 @given(documents(), st.data())
-def test_a_random_project_round_trips(document: dict[str, Any], data: st.DataObject) -> None:  # J14
+def test_a_random_project_round_trips(document: dict[str, Any], data: st.DataObject) -> None:  # J11
     contract = Contract.parse(document)
     connection = database(contract)
     for table in contract.tables.values():
@@ -296,7 +296,7 @@ def test_a_random_project_round_trips(document: dict[str, Any], data: st.DataObj
     assert_round_trip(contract, connection)
 
 
-def test_nested_lists_singletons_and_hidden_keys_round_trip() -> None:  # J14
+def test_nested_lists_singletons_and_hidden_keys_round_trip() -> None:  # J11
     scene = Contract.parse(SCENE)
     connection = database(scene)
     for number in range(4):

@@ -1,4 +1,4 @@
-"""CSV as spreadsheets write and read it (SPEC J700 to J705, J800 to J804)."""
+"""CSV as spreadsheets write and read it (SPEC J6, J12)."""
 
 from __future__ import annotations
 
@@ -64,11 +64,11 @@ def cells(content: str | bytes, **options: Any) -> list[dict[str, Any]]:
     ],
 )
 @pytest.mark.parametrize("key", ["id", "_rowid_"])
-def test_separators_and_empty_margins_are_recognized(content: str | bytes, key: str) -> None:  # J700, J703
+def test_separators_and_empty_margins_are_recognized(content: str | bytes, key: str) -> None:  # J6
     assert cells(content, key=key) == [{"name": "a;b, c", "size": 1.5}]
 
 
-def test_errors_count_the_line_that_names_the_separator() -> None:  # J700
+def test_errors_count_the_line_that_names_the_separator() -> None:  # J6
     with pytest.raises(InvalidDocument, match="line 3: has a value in a column without a name\n  line 4, /size"):
         read("sep=;\nname;size;\na;1;lost\nb;many;\n")
 
@@ -88,7 +88,7 @@ def test_errors_count_the_line_that_names_the_separator() -> None:  # J700
 )
 def test_the_numbers_of_a_file_show_its_decimal_mark(
     separator: str, written: list[str], meant: list[float]
-) -> None:  # J701
+) -> None:  # J6
     content = "\n".join(f"{name}{separator}{size}" for name, size in [("name", "size"), *enumerate(written)])
     assert [row["size"] for row in cells(content)] == meant
 
@@ -97,20 +97,20 @@ def test_the_numbers_of_a_file_show_its_decimal_mark(
     ("content", "decimal"),
     [("name;people\na;700.000", "comma"), ('name,people\na,"700,000"', "point"), ("name\tpeople\na\t700.000", "comma")],
 )
-def test_a_number_with_two_meanings_is_not_guessed(content: str, decimal: DecimalMark) -> None:  # J701
+def test_a_number_with_two_meanings_is_not_guessed(content: str, decimal: DecimalMark) -> None:  # J6
     with pytest.raises(InvalidDocument, match="line 2, /people: 700.000 can mean .* `decimal`"):
         read(content)
     assert cells(content, decimal=decimal) == [{"name": "a", "people": 700_000}]
 
 
-def test_texts_that_look_like_numbers_stay_texts() -> None:  # J701
+def test_texts_that_look_like_numbers_stay_texts() -> None:  # J6
     assert cells("name;price;mixed;open\n1,5;1.234,50;192.168.100.200;WAHR\n007;free;2,5;FALSE\n") == [
         {"name": "1,5", "price": 1234.5, "mixed": "192.168.100.200", "open": 1},
         {"name": "007", "price": "free", "mixed": 2.5, "open": 0},
     ]
 
 
-def test_rows_without_an_id_get_one_of_the_right_kind() -> None:  # J702
+def test_rows_without_an_id_get_one_of_the_right_kind() -> None:
     (one,), (other,) = (change[2] for change in read("name\na\nb\n"))
     assert one != other and re.fullmatch(r"[\w-]{22}", one)
     assert uuid.UUID(read("name\na\n", kind={**TEXT, "format": "uuid"})[0][2][0]).version == 4
@@ -122,12 +122,12 @@ def test_rows_without_an_id_get_one_of_the_right_kind() -> None:  # J702
 
 
 @pytest.mark.parametrize("options", [{"key": "country"}, {"op": "s"}, {"kind": {**TEXT, "format": "ulid"}}])
-def test_keys_are_not_invented_if_they_have_a_meaning_or_rows_are_updated(options: Any) -> None:  # J702
+def test_keys_are_not_invented_if_they_have_a_meaning_or_rows_are_updated(options: Any) -> None:
     with pytest.raises(InvalidDocument, match="is required"):
         read("name\na\n", **options)
 
 
-def test_the_advice_for_a_chinese_file_works() -> None:  # J24
+def test_the_advice_for_a_chinese_file_works() -> None:  # J5
     content = "name\r\n北京 𠀀\r\n".encode("gb18030")
     with pytest.raises(InvalidDocument, match="line 2: .*gbk for Chinese"):
         read(content)
@@ -135,7 +135,7 @@ def test_the_advice_for_a_chinese_file_works() -> None:  # J24
 
 
 @given(st.lists(st.text("a=+-@' \t\r\n;,\"", max_size=5), max_size=5))
-def test_an_export_for_excel_has_no_formulas_and_round_trips(texts: list[str]) -> None:  # J704, J705
+def test_an_export_for_excel_has_no_formulas_and_round_trips(texts: list[str]) -> None:  # J12
     connection = apsw.Connection(":memory:")
     connection.execute("CREATE TABLE t(name TEXT, mixed, people INTEGER)")
     connection.executemany("INSERT INTO t VALUES(?1, ?1, -1)", [(text,) for text in texts])
@@ -161,12 +161,12 @@ def test_an_export_for_excel_has_no_formulas_and_round_trips(texts: list[str]) -
         ("name", ["31.12.2026"], ["31.12.2026"]),
     ],
 )
-def test_dates_are_stored_as_in_iso_8601(column: str, written: list[str], meant: list[str]) -> None:  # J800
+def test_dates_are_stored_as_in_iso_8601(column: str, written: list[str], meant: list[str]) -> None:  # J6
     assert [row[column] for row in cells("\n".join([column, *written]))] == meant
 
 
 @given(st.lists(st.dates(date(1900, 1, 1)), max_size=4), st.sampled_from(["%m/%d/%Y", "%d/%m/%Y", "%d.%m.%Y"]))
-def test_a_date_is_read_correctly_or_not_at_all(days: list[date], form: str) -> None:  # J800
+def test_a_date_is_read_correctly_or_not_at_all(days: list[date], form: str) -> None:  # J6
     content = "\n".join(["day", *(day.strftime(form) for day in days)])
     if "/" in form and all(day.day <= 12 for day in days) and any(day.day != day.month for day in days):
         with pytest.raises(InvalidDocument, match="can mean .* yyyy-mm-dd"):
@@ -189,20 +189,20 @@ def test_a_date_is_read_correctly_or_not_at_all(days: list[date], form: str) -> 
         ("name;mixed\na;1.234", "can mean 1.234 or 1234"),
     ],
 )
-def test_a_cell_that_cannot_be_read_with_certainty_is_an_error(content: str, message: str) -> None:  # J800, J801
+def test_a_cell_that_cannot_be_read_with_certainty_is_an_error(content: str, message: str) -> None:  # J6
     with pytest.raises(InvalidDocument, match=f"line 2, /.*{message}"):
         read(content)
 
 
-def test_a_column_for_numbers_and_texts_follows_the_decimal_mark() -> None:  # J701
+def test_a_column_for_numbers_and_texts_follows_the_decimal_mark() -> None:  # J6
     assert [row["mixed"] for row in cells("mixed;size\n1.234,50;0,5\n1.234;\n1.5;\n")] == [1234.5, 1234, 1.5]
 
 
-def test_a_single_column_may_have_commas_without_quotes() -> None:  # J802
+def test_a_single_column_may_have_commas_without_quotes() -> None:  # J6
     assert cells("name\r\nMüller, Anna\r\n") == [{"name": "Müller, Anna"}]
     assert cells("size\r\n1,234\r\n") == [{"size": 1.234}]
     assert cells("name\r\na;b\r\n") == [{"name": "a;b"}]
 
 
-def test_a_column_that_is_declared_boolean_gets_numbers() -> None:  # J804
+def test_a_column_that_is_declared_boolean_gets_numbers() -> None:  # J6
     assert [row["flag"] for row in cells('flag\nFALSE\nWAHR\n"FALSE"\n2\n')] == [0, 1, "FALSE", 2]
