@@ -74,8 +74,9 @@ class Limits(Struct, frozen=True):
 class SnapshotPolicy(Struct, frozen=True):
     """When projects are snapshotted automatically, and how long old snapshots are kept."""
 
-    #: Take a snapshot after this long without a commit, but no sooner than the interval after the previous one.
+    #: Take a snapshot after this long without a commit.
     quiet_seconds: float = 10.0
+    #: The least pause before the next snapshot, if one has failed or was out of date when it was complete.
     min_interval_seconds: float = 60.0
     #: If commits never pause, take one when the newest snapshot has been out of date for this long.
     max_lag_seconds: float = 300.0
