@@ -63,6 +63,8 @@ class Limits(Struct, frozen=True):
     transit_memory: int = 1024 * MIB
     #: Temporary files for rows that clients have not read yet. One project gets half of it.
     transit_disk: int = 8 * 1024 * MIB
+    #: Memory for the contracts of open projects, counting only what each needs beyond its first 500 properties.
+    contract_memory: int = 2048 * MIB
     #: Commits in one page of the log.
     commits: int = 1_000
     #: Projects open at once, with about nine files each. Beyond this, the least recently used one is closed.

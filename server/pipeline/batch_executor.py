@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import secrets
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import closing, suppress
@@ -24,8 +25,9 @@ from ..common.model import (
     Rejection,
     Sql,
 )
-from ..processes.budget import Reservation
+from ..processes.budget import Reservation, SizedCache
 from ..schema.contract import Contract
+from ..schema.evolution.edit_translation import Translation
 from ..sql.statement_runner import StatementRunner
 from ..storage.project_databases import ProjectDatabases
 from ..sync import wire_format
@@ -43,8 +45,8 @@ from .isolated_dry_run import Touched
 COMMIT_COPIES = 7
 SCAN_COMMITS = 1000
 SCAN_BYTES = 8 << 20
-#: Number of older contracts whose edits can be translated without reading the contract again.
-MAX_CACHED_TRANSLATORS = 4
+#: The translations of all projects, which each hold two contracts.
+TRANSLATIONS = SizedCache[Translation](256 << 20)
 #: The names in such an edit may mean other tables and properties here.
 UNKNOWN_CONTRACT = Rejection(
     "contract_changed",
@@ -54,7 +56,7 @@ UNKNOWN_CONTRACT = Rejection(
 
 #: Given an older contract document, the current one and the changes in between, returns a function that translates
 #: edits made under the older contract.
-Translations = Callable[[dict[str, Any], Contract, Sequence[ContractChange]], Callable[[Edit], Edit]]
+Translations = Callable[[dict[str, Any], Contract, Sequence[ContractChange]], Translation]
 #: Calls `IsolatedDryRun.run` in a query process.
 Isolate = Callable[[Contract, Sequence[Mutation], set[Touched]], Awaitable[list[ExecutionResult]]]
 
@@ -74,7 +76,8 @@ class BatchExecutor:
         self._functions = functions
         self._translations = translations
         self.recent = RecentChanges(self._read_commits)
-        self._translators: dict[int, Callable[[Edit], Edit] | None] = {}
+        #: Begins the keys in TRANSLATIONS that belong to this project and its current contract.
+        self._translations_key = b""
         self._contract_changes: list[ContractChange] | None = None
         self.contract: Contract | None = None
         self._types: wire_format.Types = {}
@@ -85,7 +88,7 @@ class BatchExecutor:
         self.close()
         self.contract = contract
         self._types = _types(contract)
-        self._translators.clear()
+        self._translations_key = secrets.token_bytes(16)
         self._contract_changes = None
 
     @property
@@ -187,14 +190,14 @@ class BatchExecutor:
             return mutation
         if at is None:
             return msgspec.structs.replace(mutation, rejection=UNKNOWN_CONTRACT)
-        if at not in self._translators:
-            document = self.log.contract(changes[at].former)
-            if len(self._translators) >= MAX_CACHED_TRANSLATORS:
-                self._translators.clear()
-            self._translators[at] = None if document is None else self._translations(document, contract, changes[at:])
-        translate = self._translators[at]
+        key = self._translations_key + at.to_bytes(8)
+        translate = TRANSLATIONS.find(key)
         if translate is None:
-            return msgspec.structs.replace(mutation, rejection=UNKNOWN_CONTRACT)
+            document = self.log.contract(changes[at].former)
+            if document is None:
+                return msgspec.structs.replace(mutation, rejection=UNKNOWN_CONTRACT)
+            translate = self._translations(document, contract, changes[at:])
+            TRANSLATIONS.put(key, translate, translate.memory_bytes)
         try:
             return msgspec.structs.replace(mutation, body=translate(mutation.body))
         except Rejected as rejected:

@@ -113,15 +113,24 @@ class SizedCache(Generic[T]):
 
     def get(self, key: bytes, size: int, create: Callable[[], T]) -> T:
         """Return the value of a key, creating it if necessary. `size` is its estimated memory."""
+        value = self.find(key)
+        if value is None:
+            value = create()
+            self.put(key, value, size)
+        return value
+
+    def find(self, key: bytes) -> T | None:
         with self._lock:
-            if (entry := self._entries.get(key)) is not None:
-                self._entries.move_to_end(key)
-                return entry[0]
-        value = create()
+            if key not in self._entries:
+                return None
+            self._entries.move_to_end(key)
+            return self._entries[key][0]
+
+    def put(self, key: bytes, value: T, size: int) -> None:
+        """A value that is larger than the total is not kept."""
         with self._lock:
             if size <= self._total and key not in self._entries:
                 self._entries[key] = value, size
                 self.size += size
                 while self.size > self._total:
                     self.size -= self._entries.popitem(last=False)[1][1]
-        return value

@@ -58,7 +58,7 @@ async def upgrade_contract(
     versions: Sequence[tuple[str, Schema]] = (),
 ) -> UpgradeReport:
     """Upgrade to `target`: a contract, or a statement that derives it from the current one. `versions`: see
-    `Project.upgrade`. Raises Rejected."""
+    `Project.upgrade`. Raises Rejected or Unavailable."""
     async with project.exclusive():
         await project.catch_up()
         if isinstance(target, str):
@@ -91,6 +91,7 @@ async def upgrade_contract(
             return report
         if report.losses and not lose_data:
             raise Rejected("destructive", f"this upgrade loses data: {'; '.join(report.losses)}", report.lost)
+        project.reserve_memory_for(contract)
         await check_triggers(workers.queries, project.id, contract)
         result = await project.run_exclusive(partial(pipeline.change_schema, change, by, first=upgrade.changes))
         project.contract = contract

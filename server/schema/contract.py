@@ -25,6 +25,8 @@ from .validation.reference_graph import ReferenceGraph
 from .validation.row_conditions import check_conditions
 from .validation.validation_limits import CONTRACT_WORK, VALIDATION_SECONDS, limit_validation
 
+#: The most memory that one column takes in an open project (measured: 3 to 8 KiB).
+COLUMN_BYTES = 8 << 10
 _TOP_LEVEL_KEYWORDS = frozenset(
     "$schema $id $comment $defs title description type properties required additionalProperties examples".split()
 )
@@ -60,6 +62,11 @@ class Contract:
         """The properties that are shared texts, by the name of the table with their updates."""
         columns = ((table, column) for table in self.tables.values() for column in table.properties)
         return {updates_table(table.name, each.name): (table, each) for table, each in columns if each.shared_text}
+
+    @cached_property
+    def memory_bytes(self) -> int:
+        """An estimate of the memory that an open project needs for this contract."""
+        return COLUMN_BYTES * sum(len(table.columns) for table in self.tables.values())
 
     @property
     def triggers(self) -> Mapping[str, str]:

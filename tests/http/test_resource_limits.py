@@ -250,3 +250,19 @@ def test_a_client_has_a_limited_number_of_open_requests(tmp_path: Path) -> None:
             assert server.http.get(address, headers={"authorization": "Bearer ann"}).status_code == 200
             assert server.http.get("/readyz").status_code == 200
         wait_for(lambda: server.http.get(address).status_code == 200)
+
+
+def test_large_contracts_of_open_projects_share_a_limit(tmp_path: Path) -> None:  # W11
+    def wide(columns: int) -> str:
+        return f"CREATE TABLE wide(id INTEGER PRIMARY KEY, {', '.join(f'c{n} TEXT' for n in range(columns))})"
+
+    with ServerThread(tmp_path / "data", limits=Limits(contract_memory=MIB)) as server:
+        first, second, ordinary = (Sql(server, None) for _ in range(3))
+        first.run(wide(680))
+        assert error(second.post(wide(680))) == (503, "unavailable")
+        ordinary.run(wide(490))
+        fork = server.http.post("/v1/projects", json={"name": "Fork", "from": {"project": first.project}}).json()
+        tables = f"/v1/projects/{fork['id']}/tables"
+        assert error(server.http.get(tables)) == (503, "unavailable")
+        assert server.http.delete(f"/v1/projects/{first.project}").status_code == 204
+        assert server.http.get(tables).status_code == 200

@@ -39,7 +39,8 @@ class Translation:
         self._old = old
         self._new = new
         self._renames = Renames(old.tables, new.tables, names)
-        self._table = cache(self._compare_table)
+        self._compared = cache(self._compare_table)
+        self.memory_bytes = old.memory_bytes + new.memory_bytes
 
     def __call__(self, edit: Edit) -> Edit:
         errors: list[ValidationError] = []
@@ -72,10 +73,11 @@ class Translation:
                 cells = {name: value for name, value in expectation.cells.items() if not table.is_dropped(name)}
                 yield replace(expectation, table=table.name, cells=table.values(expectation, cells, errors))
 
+    def _table(self, name: str) -> TableChanges | None:
+        """None if the table has not changed, or if the earlier contract does not have it either."""
+        return self._compared(name) if name in self._old.tables else None  # the cache must not keep unknown names
+
     def _compare_table(self, name: str) -> TableChanges | None:
-        """Compare a table. Returns None if it has not changed or if the earlier contract does not have it either."""
-        if name not in self._old.tables:
-            return None
         if (now := self._renames.tables.get(name)) is None:
             return TableChanges(self._old.tables[name], None, {})
         table = TableChanges(self._renames.earlier[now], self._new.tables[now], self._renames.stored[name])
