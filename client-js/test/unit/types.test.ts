@@ -99,7 +99,7 @@ describe('sharelite types', () => {
   ])('reports the file and the location of an error: %j (G1)', (document, reason) => {
     put('secret.json', '{}');
     const path = put('contracts/c.schema.json', document);
-    symlinkSync(join(folder, 'secret.json'), join(folder, 'contracts/connection.json'));
+    symlinkSync(join(folder, 'secret.json'), join(folder, 'contracts/link.json'));
     expect(() => readContractFile(path)).toThrow(reason);
   });
 });
