@@ -243,8 +243,7 @@ def test_an_expired_token_is_renewed_by_the_callback(tmp_path: Path, monkeypatch
         ann = sharelite.connect(url, timeout=TIMEOUT, token=lambda: present[-1])
         bob = sharelite.connect(url, timeout=TIMEOUT, token=present[-1])
         ann.execute(INSERT, ("a", "lost"))
-        for module in ("api.websocket.sql_connection", "api.http.commit_routes"):  # 300 s left now means expired
-            monkeypatch.setattr(f"sharelite.{module}.LEEWAY_SECONDS", -400)
+        monkeypatch.setattr("sharelite.access.auth.LEEWAY_SECONDS", -400)  # 300 s left now means expired
         present.append(created(600))
         with pytest.raises(sharelite.OperationalError) as over:
             ann.execute(INSERT, ("b", "lost"))
