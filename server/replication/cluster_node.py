@@ -386,7 +386,8 @@ class ClusterNode:
         with suppress(MutationOutcomeUnknown):  # a former leader may not answer; the loop below checks the result
             await self._run_on_leader(TransferLeadership(target))
         deadline = self._loop.time() + LEADER_SECONDS
-        while self.cluster.role.leader_node in (None, former):
+        # This node can learn of the new leader before that node knows it, and reports it in its status.
+        while self.cluster.role.leader_node in (None, former) or (await self.status()).leader is None:
             if self._loop.time() > deadline:
                 raise NotLeading
             await asyncio.sleep(POLL_SECONDS)
