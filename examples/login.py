@@ -14,12 +14,12 @@ from starlette.responses import HTMLResponse, RedirectResponse, Response
 from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
-from sharelite.app import Identity, Role, create_app
+from sharelite.app import Identity, WorkspaceRole, create_app
 
 SECRET = secrets.token_hex(32)  # in production, a fixed secret from your configuration
 SESSION_SECONDS = 12 * 3600
 PASSWORDS = {"ada": "lovelace", "ben": "franklin"}  # in production, your user database
-ROLES: dict[str, tuple[tuple[str, Role], ...]] = {"ada": (("*", "owner"),), "ben": (("Hello", "reader"),)}
+ROLES: dict[str, dict[str, WorkspaceRole]] = {"ada": {"default": "owner"}, "ben": {"default": "reader"}}
 FORM = """<!doctype html><title>Log in</title>
 <form method="post"><input name="user"> <input name="password" type="password"> <button>Log in</button></form>"""
 
@@ -30,7 +30,7 @@ async def authenticate(token: str | None, connection: HTTPConnection) -> Identit
         session = jwt.decode(connection.cookies.get("session", ""), SECRET, algorithms=["HS256"])
     except jwt.InvalidTokenError:
         return None
-    return Identity(session["sub"], ROLES.get(session["sub"], ()), expires=session["exp"])
+    return Identity(session["sub"], workspaces=ROLES.get(session["sub"], {}), expires=session["exp"])
 
 
 async def log_in(request: Request) -> Response:

@@ -56,9 +56,9 @@ from .replication.node import Node
 from .replication.single_server import SingleServer
 from .schema.contract import Contract
 from .schema.contract_files import SUFFIX, read
+from .service.authorizer import Authorizer
 from .service.follower_requests import answer_follower
 from .service.leader_sql import SqlForLeader
-from .service.permissions import Authorizer
 from .service.services import Backup, Services
 from .storage.directory_lock import DirectoryLock
 from .storage.files import Files
@@ -72,12 +72,12 @@ from .transfer.import_service import ImportService
 
 if TYPE_CHECKING:
     from .sync.mutations.server_functions import Function
-from .access.auth import Identity, Role
+from .access.auth import Identity, Role, WorkspaceRole
 from .access.tokens import load_keys
 from .sync.mutations.function_transaction import Transaction
 
 #: What an application needs to embed the server. Its settings are in `sharelite.config`.
-__all__ = ["Identity", "Role", "Sharelite", "Transaction", "create_app", "load_keys"]
+__all__ = ["Identity", "Role", "Sharelite", "Transaction", "WorkspaceRole", "create_app", "load_keys"]
 
 logger = logging.getLogger(__name__)
 #: Threads for writes and for reads; they mostly wait for the disk, or for Raft.
@@ -93,7 +93,7 @@ def create_app(
     keys: str | Path | None = None,
     origins: Iterable[str] = (),
     hosts: Iterable[str] | None = None,
-    public: Iterable[str] = (),
+    personal_workspaces: bool = False,
     limits: Limits | None = None,
     snapshots: SnapshotPolicy | None = None,
     cluster: InCluster | None = None,
@@ -109,7 +109,7 @@ def create_app(
         contracts     a folder of contracts to load at startup
         origins       origins of other sites whose pages may send requests
         hosts         host names that requests may use (default: any, if authentication is enabled)
-        public        patterns of projects that anyone can read
+        personal_workspaces  every user owns a workspace of their own
         cluster       the configuration of a cluster node
         snapshots     when snapshots are published, and how long they are kept
         backup        a folder or S3 bucket for backups; `backup_policy`: when they run and how long they are kept
@@ -126,7 +126,7 @@ def create_app(
         contracts=None if contracts is None else Path(contracts),
         origins=frozenset(origin.rstrip("/") for origin in origins),
         hosts=None if hosts is None else frozenset(host.lower() for host in hosts),
-        public=tuple(public),
+        personal_workspaces=personal_workspaces,
         limits=limits or Limits(),
         snapshots=snapshots or SnapshotPolicy(),
         backup=backup,
@@ -177,7 +177,7 @@ class Sharelite(Starlette):
         self._cluster = cluster
         #: Called with a reason if this cluster node has to stop. The process that runs it decides how.
         self.on_fatal_error: list[Callable[[str], None]] = []
-        self._authorizer = Authorizer(authenticate, settings.public)
+        self._authenticate = authenticate
         self._functions: dict[str, ServerFunction] = {}
         super().__init__(
             routes=all_routes(),
@@ -208,8 +208,8 @@ class Sharelite(Starlette):
         return register
 
     def feed(self, project: str, after: int | None = None) -> AsyncGenerator[Commit]:
-        """Follow the commits of a project (name or id) after a version, or from now on. The iterator does not end by
-        itself.
+        """Follow the commits of a project (id, name or `workspace/name`) after a version, or from now on. The iterator
+        does not end by itself.
 
             async for commit in app.feed("Node A", after=41): ...
 
@@ -220,8 +220,8 @@ class Sharelite(Starlette):
     async def sql(
         self, project: str, *statements: str | Statement, user: str = "application", tag: str | None = None
     ) -> tuple[int, tuple[Result, ...]]:
-        """Run SQL on a project (name or id) as one mutation, or as one read. Returns the version and the result of each
-        statement.
+        """Run SQL on a project (id, name or `workspace/name`) as one mutation, or as one read. Returns the version and
+        the result of each statement.
 
         Call it on the event loop of the server. Raises NotFound, NotProcessed, and StatementRejected with the code and
         the validation errors of a rejection.
@@ -285,13 +285,15 @@ class Sharelite(Starlette):
         exports = ExportService(files, data)
         texts = TextCompaction(catalog)
         backup = None if settings.backup is None else self._backup(settings.backup, node)
-        services = Services(catalog, self._authorizer, self.metrics, signer, node, imports, exports, texts, backup)
+        authorizer = Authorizer(self._authenticate, catalog, settings.personal_workspaces)
+        services = Services(
+            catalog, authorizer, self.metrics, signer, node, imports, exports, texts, backup, settings.limits
+        )
         sockets = WebSockets(services, settings)
         backend = Backend(services, sockets, settings)
-        services.on_access_change.append(sockets.update_rights)
+        catalog.on_access_change += [sockets.update_rights, backend.sql_sockets.update_rights, services.update_rights]
         catalog.on_stop.append(backend.on_project_stopped)
         catalog.on_withdraw.append(backend.disconnect)
-        catalog.on_record_change.append(sockets.update_rights)
         node.links.handle(SqlForLeader, partial(answer_follower, services))
         for start in (imports.start, exports.start):
             await asyncio.get_running_loop().run_in_executor(workers.reads, start)

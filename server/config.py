@@ -65,6 +65,9 @@ class Limits(Struct, frozen=True):
     transit_disk: int = 8 * 1024 * MIB
     #: Memory for the contracts of open projects, counting only what each needs beyond its first 500 properties.
     contract_memory: int = 2048 * MIB
+    #: Members and links of one project.
+    members: int = 1_000
+    links: int = 100
     #: Commits in one page of the log.
     commits: int = 1_000
     #: Projects open at once, with about nine files each. Beyond this, the least recently used one is closed.
@@ -118,14 +121,14 @@ class Settings(Struct, frozen=True):
     """Settings of one server.
 
     `hosts`: accepted values of the Host header (None: any). `origins`: additional web origins that browsers may call
-    from. `public`: name patterns of projects that everyone may read.
+    from. `personal_workspaces`: every user owns a workspace of their own.
     """
 
     data: Path
     contracts: Path | None = None
     origins: frozenset[str] = frozenset()
     hosts: frozenset[str] | None = None
-    public: tuple[str, ...] = ()
+    personal_workspaces: bool = False
     limits: Limits = Limits()
     snapshots: SnapshotPolicy = SnapshotPolicy()
     #: Where backups go (`storage/object_store.py`). None: no backups.

@@ -1,46 +1,71 @@
 """Identities and roles (SPEC P). `service/permissions.py` says what each role allows.
 
-Identities come from access tokens (`access/tokens.py`) or from the authentication of an application that embeds the
-server.
+Identities come from access tokens (`access/tokens.py`), from links (`access/links.py`), or from the authentication of
+an application that embeds the server.
 """
 
 from __future__ import annotations
 
+import hashlib
 import re
 import time
-from collections.abc import Awaitable, Callable, Mapping
-from functools import lru_cache
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from itertools import chain
-from typing import Literal
+from typing import Literal, get_args
 
 from msgspec import Struct
 from starlette.requests import HTTPConnection
 
-from ..common.names import folded
+from ..common.names import is_project_id, is_workspace_name
 
 Role = Literal["reader", "editor", "owner"]
-RANK: Mapping[str | None, int] = {None: 0, "reader": 1, "editor": 2, "owner": 3}
+#: `member` opens no project, but allows creating some.
+WorkspaceRole = Literal["member", "reader", "editor", "owner"]
+RANK: Mapping[str | None, int] = {None: 0, "member": 0, "reader": 1, "editor": 2, "owner": 3}
 ANONYMOUS = "anonymous"
+#: The user of a link begins with this, and no other user does.
+VISITOR_PREFIX = "visitor:"
+PERSONAL_PREFIX = "personal-"
+#: The limit of `sub` in OpenID Connect Core section 2.
+MAX_USER_CHARACTERS = 255
+MAX_NAME_CHARACTERS = 100
 #: A path, optionally followed by `@` and the property that holds the owner of a row.
 EDIT_RIGHT = re.compile(r"[^@]+(@[^@.]+)?")
 #: Tolerance for clock differences in seconds: identities stay valid for this long after they expire.
 LEEWAY_SECONDS = 30
+_ROLES = get_args(Role)
+_WORKSPACE_ROLES = get_args(WorkspaceRole)
 
 
 class Identity(Struct, frozen=True):
-    """A user, their roles by project, and the expiry time (Unix time in seconds).
+    """A user, and what their token grants. Members and links add to this; see `Authorizer.grant`.
 
-    A grant names a project by id, by name, or by a name pattern (`team-*`); see `covers`. `edits` lists what a reader
-    may edit nevertheless, for projects named in the same way; see `sync/mutations/edit_rights.py`.
+    `workspaces`: roles by workspace. `projects`: roles by project id. `admin`: the operator, who can do everything.
+    `name`: for display. `expires`: Unix time in seconds. `edits`: what the user may edit as a reader, by project id;
+    see `sync/mutations/edit_rights.py`. `link`: set by the server for a visitor; the ids of the project and the link.
+
+    Raises ValueError for grants that could never apply.
     """
 
     user: str
-    grants: tuple[tuple[str, Role], ...]
+    workspaces: Mapping[str, WorkspaceRole] = {}
+    projects: Mapping[str, Role] = {}
+    admin: bool = False
+    name: str | None = None
     expires: float | None = None
-    edits: tuple[tuple[str, tuple[str, ...]], ...] = ()
+    edits: Mapping[str, Sequence[str]] = {}
+    link: tuple[str, str] | None = None
 
     def __post_init__(self) -> None:
-        for edit in chain.from_iterable(paths for _, paths in self.edits):
+        if self.link is None and self.user.startswith(VISITOR_PREFIX):
+            raise ValueError(f"user: the prefix {VISITOR_PREFIX!r} is reserved for links")
+        for workspace, role in self.workspaces.items():
+            if not is_workspace_name(workspace) or role not in _WORKSPACE_ROLES:
+                raise ValueError(f"workspaces: expected a workspace name and a role, got {workspace!r}: {role!r}")
+        for project, role in chain(self.projects.items(), ((project, "reader") for project in self.edits)):
+            if not is_project_id(project) or role not in _ROLES:
+                raise ValueError(f"projects: expected a project id and a role, got {project!r}: {role!r}")
+        for edit in chain.from_iterable(self.edits.values()):
             if not is_valid_edit_right(edit):
                 raise ValueError(f"edits: expected a form like wall, wall.status or comment@author, got {edit!r}")
 
@@ -49,29 +74,35 @@ class Identity(Struct, frozen=True):
         return self.user == ANONYMOUS
 
     @property
+    def is_signed_in(self) -> bool:
+        """Whether the user comes from a login, and so can be a member."""
+        return not self.anonymous and self.link is None
+
+    @property
     def is_expired(self) -> bool:
         return self.expires is not None and time.time() > self.expires + LEEWAY_SECONDS
 
-    def role(self, name: str, id: str | None = None) -> Role | None:
-        """The strongest role for a project. `id` is None for a project that does not exist yet."""
-        return _role(self, name, id)
+    def project_role(self, project: str) -> Role | None:
+        """The role that the token grants for this one project."""
+        return self.projects.get(project) or ("reader" if self.edits.get(project) else None)
 
-    def may_edit(self, name: str, id: str | None = None) -> tuple[str, ...]:
-        """What the user may edit in a project despite being a reader."""
-        matching = (paths for grant, paths in self.edits if covers(grant, name, id))
-        return tuple(dict.fromkeys(chain.from_iterable(matching)))
-
-    def role_everywhere(self) -> Role | None:
-        """The role for things that belong to no single project, such as contracts."""
-        return max((role for pattern, role in self.grants if pattern == "*"), key=RANK.__getitem__, default=None)
+    def workspace_role(self, workspace: str) -> WorkspaceRole | None:
+        return "owner" if self.admin else self.workspaces.get(workspace)
 
 
-@lru_cache(4096)
-def _role(identity: Identity, name: str, id: str | None) -> Role | None:
-    roles = [role for grant, role in identity.grants if covers(grant, name, id)]
-    if roles:
-        return max(roles, key=RANK.__getitem__)
-    return "reader" if identity.may_edit(name, id) else None
+def is_valid_user(user: str) -> bool:
+    """Whether a login can have a user with this id."""
+    is_reserved = user == ANONYMOUS or user.startswith(VISITOR_PREFIX)
+    return 0 < len(user) <= MAX_USER_CHARACTERS and user.isprintable() and not is_reserved
+
+
+def display_name(name: str) -> str | None:
+    """A name without control characters and at most MAX_NAME_CHARACTERS long, or None if nothing is left."""
+    return "".join(filter(str.isprintable, " ".join(name.split())))[:MAX_NAME_CHARACTERS] or None
+
+
+def personal_workspace(user: str) -> str:
+    return PERSONAL_PREFIX + hashlib.sha256(user.encode()).hexdigest()[:32]
 
 
 def is_valid_edit_right(edit: str) -> bool:
@@ -81,8 +112,8 @@ def is_valid_edit_right(edit: str) -> bool:
 
 #: A custom authentication function: takes the bearer token (or None) and the request, returns None for unknown users.
 Authenticate = Callable[[str | None, HTTPConnection], Awaitable[Identity | None]]
-LOCAL = Identity("local", (("*", "owner"),))
-ANONYMOUS_IDENTITY = Identity(ANONYMOUS, ())
+LOCAL = Identity("local", admin=True)
+ANONYMOUS_IDENTITY = Identity(ANONYMOUS)
 
 
 async def local(token: str | None, connection: HTTPConnection) -> Identity | None:
@@ -91,30 +122,9 @@ async def local(token: str | None, connection: HTTPConnection) -> Identity | Non
 
 
 def rate_limit_key(identity: Identity, connection: HTTPConnection) -> str:
-    """The name under which limits count a client: its user, or its address if it has no token."""
+    """The name under which limits count a client: its user, or its address if it is not signed in. A visitor can
+    choose a new user for each request, so their link counts instead."""
+    if identity.is_signed_in:
+        return f"user {identity.user}"
     address = connection.client.host if connection.client is not None else ""
-    return f"address {address}" if identity.anonymous else f"user {identity.user}"
-
-
-def covers(grant: str, name: str, id: str | None) -> bool:
-    """Whether a grant applies to a project. Ids must match completely: they are random, so patterns must not match
-    them."""
-    return grant == id or matches(grant, name)
-
-
-def matches(pattern: str, name: str) -> bool:
-    """Whether a name matches a pattern, in which `*` stands for any characters. Names that the catalog treats as equal
-    (`names.folded`) match equally."""
-    first, *rest = map(folded, pattern.split("*"))
-    name = folded(name)
-    if not rest:
-        return first == name
-    if not name.startswith(first):
-        return False
-    position = len(first)
-    for part in rest[:-1]:
-        found = name.find(part, position)
-        if found < 0:
-            return False
-        position = found + len(part)
-    return len(name) - position >= len(rest[-1]) and name.endswith(rest[-1])
+    return f"address {address}" if identity.link is None else f"link {identity.link[1]} at {address}"

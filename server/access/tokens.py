@@ -1,7 +1,7 @@
 """Access tokens: verification, key files and signing (SPEC P).
 
 Tokens are JWTs. The server's key record determines the algorithm; `kid` only selects the record. Every defect of a
-token raises the same `Unauthenticated`, so that an attacker learns nothing.
+token but its size raises the same `Unauthenticated`, so that an attacker learns nothing.
 """
 
 from __future__ import annotations
@@ -11,19 +11,21 @@ import base64
 import json
 import logging
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from itertools import permutations
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Any
 from urllib.parse import urlsplit
 
 import httpx
 import jwt
 import msgspec
-from msgspec import Meta, Struct
+from msgspec import Struct
 from starlette.requests import HTTPConnection
 
-from ..common.errors import ShareliteError, Unauthenticated
-from .auth import ANONYMOUS, LEEWAY_SECONDS, Identity, Role
+from ..common.errors import ShareliteError, TokenTooLarge, Unauthenticated
+from .auth import LEEWAY_SECONDS, Identity, Role, WorkspaceRole, display_name, is_valid_user
 
 logger = logging.getLogger(__name__)
 MAX_TOKEN_LENGTH = 8 * 1024
@@ -38,6 +40,8 @@ DOWNLOAD_SECONDS = 10.0
 WAIT_SECONDS = 1.0
 #: Allowed algorithms for key sets. Symmetric ones are excluded, because their keys would be public.
 KEY_SET_ALGORITHMS = ("RS256", "ES256", "PS256", "EdDSA")
+#: `x5t` only names a certificate (RFC 7515 section 4.1.7), and is ignored. Headers that bring a key are refused.
+HEADERS = frozenset({"alg", "typ", "kid", "cty", "x5t", "x5t#S256"})
 #: All errors that parsing a token or a key set can raise.
 INVALID_TOKEN_ERRORS = (
     jwt.PyJWTError, msgspec.ValidationError, ValueError, TypeError, KeyError, ArithmeticError, RecursionError, OSError,
@@ -58,14 +62,23 @@ class KeysInvalid(ShareliteError):
         return f"{self.path}: {self.why}"
 
 
+class Provider(Struct, frozen=True):
+    """How far an identity provider is trusted. `prefix` goes before its users; `admin`: it may name operators."""
+
+    prefix: str = ""
+    admin: bool = False
+
+
 class Key(Struct, frozen=True):
-    """A verification key, bound to one algorithm. `signing` is set if this server can also create tokens with it."""
+    """A verification key, bound to one algorithm. `signing` is set if this server can also create tokens with it,
+    `provider` if the key comes from a key set."""
 
     algorithm: str
     verifying: Any
     audience: str | None = None
     issuer: str | None = None
     signing: Any = None
+    provider: Provider | None = None
 
     def claims(self, token: str) -> dict[str, Any]:
         """The claims of a token, after checking signature, expiry and audience. Raises jwt.PyJWTError."""
@@ -84,7 +97,10 @@ class Key(Struct, frozen=True):
 class KeySet:
     """The keys of an identity provider, from a JWKS file or URL in the key file."""
 
-    def __init__(self, source: Path | str, algorithm: str, audience: str | None, issuer: str | None) -> None:
+    def __init__(
+        self, source: Path | str, algorithm: str, audience: str | None, issuer: str | None, provider: Provider
+    ) -> None:
+        self.provider = provider
         self._source = source
         self._algorithm = algorithm
         self._audience = audience
@@ -130,7 +146,7 @@ class KeySet:
             is_usable = entry.get("use", "sig") == "sig" and entry.get("alg", self._algorithm) == self._algorithm
             if is_usable and isinstance(entry.get("kid"), str):
                 key = jwt.PyJWK(entry, self._algorithm).key
-                yield entry["kid"], Key(self._algorithm, key, self._audience, self._issuer)
+                yield entry["kid"], Key(self._algorithm, key, self._audience, self._issuer, provider=self.provider)
 
 
 class Keyring:
@@ -145,6 +161,8 @@ class Keyring:
 
     async def identify(self, token: str) -> Identity:
         """The identity in a token. Raises Unauthenticated for any defect."""
+        if len(token) > MAX_TOKEN_LENGTH:
+            raise TokenTooLarge(len(token), MAX_TOKEN_LENGTH)
         try:
             header = _header(token)
             key = await self._key(header.get("kid"))
@@ -152,7 +170,7 @@ class Keyring:
                 raise Unauthenticated
             claims = key.claims(token)
             _json_object(token.split(".")[1])
-            return _identity(claims)
+            return _identity(claims, key.provider)
         except INVALID_TOKEN_ERRORS as problem:
             # The exception's message may quote the token, so only its name is kept.
             raise Unauthenticated from RuntimeError(type(problem).__name__)
@@ -172,11 +190,11 @@ class Keyring:
 
 
 def _header(token: str) -> dict[str, Any]:
-    """The header of a token, which must be short and must not contain keys of its own."""
-    if len(token) > MAX_TOKEN_LENGTH or token.count(".") != 2:
+    """The header of a token, which must not contain keys of its own."""
+    if token.count(".") != 2:
         raise ValueError("not a token")
     header = _json_object(token.split(".")[0])
-    if not header.keys() <= {"alg", "typ", "kid", "cty"}:
+    if not header.keys() <= HEADERS:
         raise ValueError("unsupported header")
     return header
 
@@ -197,23 +215,38 @@ def _json_object(segment: str) -> dict[str, Any]:
     return value
 
 
-class Claims(Struct):
-    """The claims that Sharelite uses. Others are ignored."""
+class Grants(Struct, omit_defaults=True):
+    """The claims that grant roles; see `Identity`."""
 
-    sub: Annotated[str, Meta(min_length=1, max_length=128)]
-    exp: float
-    projects: dict[str, Role]
+    workspaces: dict[str, WorkspaceRole] = {}
+    projects: dict[str, Role] = {}
+    admin: bool = False
     edits: dict[str, list[str]] = {}
 
 
-def _identity(claims: Mapping[str, Any]) -> Identity:
-    if claims.get("projects") is None and "project" in claims:  # short for one entry
-        claims = {**claims, "projects": {claims["project"]: claims.get("role", "reader")}}
-    found = msgspec.convert(claims, Claims)
-    if not found.sub.isprintable() or found.sub == ANONYMOUS:
+def _identity(claims: Mapping[str, Any], provider: Provider | None) -> Identity:
+    subject = claims["sub"]
+    user = subject if provider is None else provider.prefix + subject
+    if not subject or not is_valid_user(user):
         raise ValueError("sub")
-    edits = tuple([(pattern, tuple(paths)) for pattern, paths in found.edits.items()])
-    return Identity(found.sub, tuple(found.projects.items()), found.exp, edits)
+    name = claims.get("name")
+    identity = Identity(
+        user, name=display_name(name) if isinstance(name, str) else None, expires=msgspec.convert(claims["exp"], float)
+    )
+    if provider is None:
+        return _with_grants(identity, claims)
+    # A provider may use the same claims for something else. Then they grant nothing, but the user is still signed in.
+    with suppress(ValueError):
+        return _with_grants(identity, claims if provider.admin else {**claims, "admin": False})
+    return identity
+
+
+def _with_grants(identity: Identity, claims: Mapping[str, Any]) -> Identity:
+    """Raises ValueError."""
+    grants = msgspec.convert(claims, Grants)
+    return Identity(
+        identity.user, grants.workspaces, grants.projects, grants.admin, identity.name, identity.expires, grants.edits
+    )
 
 
 def load_keys(path: Path) -> Keyring:
@@ -235,6 +268,9 @@ def load_keys(path: Path) -> Keyring:
         raise KeysInvalid(path, str(problem)) from None
     if len(keys) + len(sets) != len(entries) or not entries:
         raise KeysInvalid(path, "expected at least one key, and a different `kid` for each")
+    if any(one.provider.prefix.startswith(other.provider.prefix) for one, other in permutations(sets, 2)):
+        why = "with several key sets, give each a `prefix` that no other one begins with, so that their users differ"
+        raise KeysInvalid(path, why)
     return Keyring(keys, sets)
 
 
@@ -263,19 +299,17 @@ def _parse_key_set(entry: Mapping[str, Any], document: Mapping[str, Any], folder
     if address.scheme == "http" and address.hostname not in ("127.0.0.1", "localhost"):
         raise ValueError(f"jwks {source}: the URL must start with https://")
     location = source if address.scheme in ("http", "https") else folder / source
-    return KeySet(location, algorithm, *_audience_and_issuer(entry, document))
+    return KeySet(location, algorithm, *_audience_and_issuer(entry, document), msgspec.convert(entry, Provider))
 
 
 def _audience_and_issuer(entry: Mapping[str, Any], document: Mapping[str, Any]) -> tuple[str | None, str | None]:
     return entry.get("audience", document.get("audience")), entry.get("issuer", document.get("issuer"))
 
 
-def issue(key: Key, kid: str, user: str, projects: Mapping[str, Role], seconds: int, edits: Sequence[str] = ()) -> str:
-    """Create a token that is valid for `seconds` from now. `edits`: what the user may edit as a reader. The key must be
-    able to sign."""
+def issue(key: Key, kid: str, user: str, grants: Grants, seconds: int, name: str | None = None) -> str:
+    """Create a token that is valid for `seconds` from now. The key must be able to sign."""
     now = int(time.time())
-    claims: dict[str, Any] = {"sub": user, "iat": now, "exp": now + seconds, "projects": dict(projects)}
-    if edits:
-        claims["edits"] = {project: list(edits) for project in projects}
-    claims |= {name: value for name, value in (("aud", key.audience), ("iss", key.issuer)) if value is not None}
+    claims: dict[str, Any] = {"sub": user, "iat": now, "exp": now + seconds, **msgspec.to_builtins(grants)}
+    optional = (("name", name), ("aud", key.audience), ("iss", key.issuer))
+    claims |= {claim: value for claim, value in optional if value is not None}
     return jwt.encode(claims, key.signing, algorithm=key.algorithm, headers={"kid": kid})

@@ -32,6 +32,5 @@ async def run(
 
 
 def _access(services: Services, project: str, user: str) -> ProjectAccess:
-    """A project by name or id. The application owns all of them. Raises NotFound."""
-    projects = services.catalog.projects
-    return ProjectAccess(services, Identity(user, LOCAL.grants), projects.by_name(project) or projects.get(project))
+    """A project as in `ProjectIndex.resolve`. The application owns all of them. Raises NotFound."""
+    return ProjectAccess(services, Identity(user, admin=True), services.catalog.projects.resolve(project))

@@ -12,6 +12,7 @@ import msgspec
 from msgspec import Struct
 
 from ..common.errors import Damaged
+from ..common.names import DEFAULT_WORKSPACE
 from ..storage.snapshots.manifest import CHUNK, Manifest
 
 FORMAT = 1
@@ -77,6 +78,9 @@ class BackupIndex(Struct, frozen=True):
     public: bool = False
     created: int = 0
     by: str = ""
+    workspace: str = DEFAULT_WORKSPACE
+    title: str = ""
+    meta: str = "{}"
     deleted: int | None = None
     base: str | None = None
     log: tuple[LogSegment, ...] = ()

@@ -52,7 +52,7 @@ class BackupOperations:
         restored = Restorer(backup, Files(), found).restore(
             restore_request.point, Path(restore_request.folder), restore_request.id, restore_request.epoch
         )
-        return RestoredFiles(found.name, found.contract, found.public, restored)
+        return RestoredFiles(found, restored)
 
     def _get_uploader(self) -> Uploader:
         """Created on first use, so that an invalid address is reported to the caller."""

@@ -276,9 +276,9 @@ class BackupScheduler(LogFollower):
                 stack.enter_context(snapshots.reading(snapshot))
                 self._next_snapshot[project] = now + snapshot.manifest.count() * SECONDS_PER_CHUNK
             task = UploadTask(
-                project, str(self._data / "projects" / project), record.name, record.contract, record.public,
+                project, str(self._data / "projects" / project), record.name or "", record.contract, record.public,
                 record.created, record.by, None if snapshot is None else str(snapshots.path(snapshot)),
-                self._is_shared,
+                self._is_shared, record.workspace, record.title, record.meta,
             )  # fmt: skip
             return await self._worker.upload(task)
 

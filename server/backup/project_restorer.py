@@ -22,7 +22,7 @@ from msgspec import Struct
 
 from ..catalog.project_folders import COMPLETE_MARKER
 from ..common.errors import Damaged, NotFound, ShareliteError, is_damage
-from ..common.names import is_project_id
+from ..common.names import is_project_id, split_project_name
 from ..storage.files import Files
 from ..storage.object_store import ObjectNotFound, ObjectStore, in_parallel
 from ..storage.project_databases import ProjectDatabases
@@ -96,7 +96,7 @@ def find_project(backup: ObjectStore, project: str) -> BackupIndex:
             return decode(backup.get(index_key(project)), BackupIndex, project)
         except ObjectNotFound:
             pass
-    matches = [each for each in all_projects(backup) if each.name == project]
+    matches = [each for each in all_projects(backup) if (each.workspace, each.name) == split_project_name(project)]
     if not matches:
         raise NotFound("project in the backup", project)
     existing = [f"{each.id} (version {each.version})" for each in matches if each.deleted is None]

@@ -21,7 +21,7 @@ from .backup_layout import BackupIndex, decode, index_key
 from .project_restorer import Progress, Restorer, Unrestorable
 from .restore_point import RestorePoint
 
-READY = "SELECT id, name FROM project WHERE state='ready' ORDER BY name"
+READY = "SELECT id, coalesce(name, nullif(title, ''), id) FROM project WHERE state='ready' ORDER BY 2"
 #: Projects restored in parallel, each with several requests.
 CONCURRENCY = 4
 

@@ -13,11 +13,12 @@ from pathlib import Path
 from msgspec import Struct
 
 from ..catalog.catalog import Catalog
-from ..catalog.catalog_records import ProjectRecord
+from ..catalog.catalog_records import ProjectRecord, ProjectSettings
 from ..catalog.project_folders import RESTORE_FOLDER
 from ..common.cancellation import uncancelled
-from ..common.errors import AlreadyExists, Conflict
-from ..common.names import valid_project_name
+from ..common.errors import Conflict
+from ..common.names import DEFAULT_WORKSPACE, new_project_id, split_project_name, valid_project_name
+from .backup_layout import BackupIndex
 from .project_restorer import RestoreResult
 from .restore_point import RestorePoint
 
@@ -33,11 +34,9 @@ class RestoreRequest(Struct, frozen=True):
 
 
 class RestoredFiles(Struct, frozen=True):
-    """The restored files, and the project's name and settings."""
+    """The restored files, and what the backup says about the project."""
 
-    name: str
-    contract: str | None
-    public: bool
+    index: BackupIndex
     restored: RestoreResult
 
 
@@ -74,13 +73,15 @@ class RestoreService:
         `project` is looked up on this server first, then in the backup. Raises AlreadyExists, NotFound and
         Unrestorable.
         """
-        if name is not None and self._catalog.projects.by_name(valid_project_name(name)) is not None:
-            raise AlreadyExists("project", name)
-        id = secrets.token_hex(16)
-        existing = self._catalog.projects.by_name(project)
+        name = None if name is None else valid_project_name(name)
+        existing = self._catalog.projects.by_name(*split_project_name(project))
+        id = new_project_id(DEFAULT_WORKSPACE if existing is None else existing.workspace)
         files = await self._restore_files(project if existing is None else existing.id, point, id)
-        record = ProjectRecord(id, name or files.name, "creating", 0, by, files.contract, files.public)
-        return await self._catalog.create_from_backup(record, self._folder(id)), files.restored
+        index = files.index
+        settings = ProjectSettings(name or index.name or None, index.workspace, index.title, index.meta)
+        return await self._catalog.create_from_backup(
+            id, settings, index.contract, self._folder(id), by
+        ), files.restored
 
     @uncancelled
     async def restore_in_place(self, record: ProjectRecord, point: RestorePoint) -> RestoreResult:
@@ -91,7 +92,7 @@ class RestoreService:
         """
         self._catalog.check_replaceable()
         if record.id in self._in_progress:
-            raise Conflict(f"project {record.name!r} is already being restored; wait until it is finished")
+            raise Conflict(f"project {record.label!r} is already being restored; wait until it is finished")
         self._in_progress.add(record.id)
         try:
             await self._upload_now(record.id)

@@ -23,6 +23,7 @@ from msgspec.structs import replace
 from ..catalog.project_folders import CATALOG_ID, COMPLETE_MARKER
 from ..common.errors import Damaged, ShareliteError, is_damage
 from ..common.model import Base
+from ..common.names import DEFAULT_WORKSPACE
 from ..config import BackupPolicy
 from ..platforms import system
 from ..storage.checksums import PAGE_SIZE
@@ -82,6 +83,9 @@ class UploadTask(Struct, frozen=True):
     by: str = ""
     snapshot: str | None = None
     is_shared: bool = False
+    workspace: str = DEFAULT_WORKSPACE
+    title: str = ""
+    meta: str = "{}"
 
 
 class UploadReport(Struct, frozen=True):
@@ -147,7 +151,7 @@ class Uploader:
                 former = retained_logs(former, self._policy, root.at)
             index = replace(
                 found, name=task.name, contract=task.contract, public=task.public, created=task.created, by=task.by,
-                deleted=None, former=former,
+                workspace=task.workspace, title=task.title, meta=task.meta, deleted=None, former=former,
             )  # fmt: skip
             write = partial(self._write, found=found, check=check)
             index = self._upload_base(task, index, reader)

@@ -2,31 +2,65 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import time
 from typing import Any
 
+import msgspec
 from msgspec import Struct
 
+from ..access.auth import Role
+from ..common.errors import Rejected
+from ..common.model import ValidationError
+from ..common.names import DEFAULT_WORKSPACE
+
+MAX_META_BYTES = 16 * 1024
+ROLE = {"enum": ["reader", "editor", "owner"], "type": "string"}
+PROJECT_REFERENCE = {"type": "string", "x-sql": {"references": "project", "onDelete": "cascade"}}
 CONTRACT: dict[str, Any] = {
     "$schema": "https://json-schema.org/draft/2020-12/schema",
     "title": "catalog",
     "type": "object",
     "properties": {
-        "project": {
+        "workspace": {
             "type": "array",
+            "x-sql": {"key": "name"},
             "items": {
                 "type": "object",
-                "required": ["id", "name", "fold", "state", "created", "by"],
+                "required": ["name"],
+                "properties": {"name": {"type": "string"}, "retention_days": {"type": "number"}},
+            },
+        },
+        "project": {
+            "type": "array",
+            "x-sql": {
+                "unique": [["workspace", "fold"]],
+                "index": [
+                    ["workspace", "created"],
+                    ["workspace", "sort_title"],
+                    ["workspace", "by", "request"],
+                    "created",
+                    "sort_title",
+                    "state",
+                    "contract",
+                ],
+            },
+            "items": {
+                "type": "object",
+                "required": ["id", "workspace", "title", "sort_title", "meta", "state", "created", "by"],
                 "properties": {
                     "id": {"type": "string", "pattern": "^[0-9a-f]{32}$"},
+                    "workspace": {"type": "string", "x-sql": {"references": "workspace"}},
                     "name": {"type": "string"},
-                    "fold": {"type": "string", "x-sql": {"unique": True}},
+                    "fold": {"type": "string"},
+                    "title": {"type": "string"},
+                    "sort_title": {"type": "string"},
                     "contract": {"type": "string"},
                     "public": {"type": "boolean", "default": False},
                     "state": {"enum": ["creating", "ready", "deleting"], "type": "string"},
                     "created": {"type": "integer"},
                     "by": {"type": "string"},
                     "request": {"type": "string"},
+                    "meta": {"type": "string"},
                 },
             },
         },
@@ -60,16 +94,38 @@ CONTRACT: dict[str, Any] = {
                 },
             },
         },
-        "grant": {
+        "member": {
             "type": "array",
-            "x-sql": {"key": ["project", "user"]},
+            "x-sql": {"key": ["project", "id"], "index": [["user", "workspace"]]},
             "items": {
                 "type": "object",
-                "required": ["project", "user", "role"],
+                "required": ["project", "id", "workspace", "user", "role", "created", "by"],
                 "properties": {
-                    "project": {"type": "string", "x-sql": {"references": "project", "onDelete": "cascade"}},
+                    "project": PROJECT_REFERENCE,
+                    "id": {"type": "string"},
+                    "workspace": {"type": "string"},
                     "user": {"type": "string"},
-                    "role": {"enum": ["reader", "editor", "owner"], "type": "string"},
+                    "role": ROLE,
+                    "created": {"type": "integer"},
+                    "by": {"type": "string"},
+                    "name": {"type": "string"},
+                },
+            },
+        },
+        "link": {
+            "type": "array",
+            "x-sql": {"key": ["project", "id"], "index": [["workspace", "by"]]},
+            "items": {
+                "type": "object",
+                "required": ["project", "id", "workspace", "role", "created", "by"],
+                "properties": {
+                    "project": PROJECT_REFERENCE,
+                    "id": {"type": "string"},
+                    "workspace": {"type": "string"},
+                    "role": ROLE,
+                    "created": {"type": "integer"},
+                    "by": {"type": "string"},
+                    "expires": {"type": "integer"},
                 },
             },
         },
@@ -77,26 +133,78 @@ CONTRACT: dict[str, Any] = {
 }
 
 
+class WorkspaceRecord(Struct, frozen=True):
+    """The settings of a workspace. `retention_days`: older history is dropped; None keeps all of it."""
+
+    name: str
+    retention_days: float | None = None
+
+
+class ProjectSettings(Struct, frozen=True):
+    """What the creator of a project chooses. `meta`: a JSON object as text. `request`: the id of the request, if it
+    has one. `has_owner`: the creator becomes a member with the role owner, with the display name `owner_name`."""
+
+    name: str | None = None
+    workspace: str = DEFAULT_WORKSPACE
+    title: str = ""
+    meta: str = "{}"
+    public: bool = False
+    request: str | None = None
+    has_owner: bool = False
+    owner_name: str | None = None
+
+
 class ProjectRecord(Struct, frozen=True):
-    """A project in the catalog. `contract`: the named contract that it uses, or None if it has its own; `request`: the
-    id of the request that created it, if it had one."""
+    """A project in the catalog. `contract`: the named contract that it uses, or None if it has its own. See also
+    `ProjectSettings`."""
 
     id: str
-    name: str
+    workspace: str
     state: str
     created: int
     by: str
+    name: str | None = None
+    title: str = ""
+    meta: str = "{}"
     contract: str | None = None
     public: bool = False
     request: str | None = None
 
+    @property
+    def shown_title(self) -> str:
+        """The title, or the name if there is no title."""
+        return self.title or self.name or ""
 
-def record_fields(row: Mapping[str, Any]) -> dict[str, Any]:
-    """Convert a catalog row, or some of its columns, to fields of ProjectRecord."""
-    found = {name: value for name, value in row.items() if name in ProjectRecord.__struct_fields__}
-    if "public" in found:
-        found["public"] = bool(found["public"])
-    return found
+    @property
+    def label(self) -> str:
+        """For messages and file names. It is never empty."""
+        return self.name or self.title or self.id
+
+
+class MemberRecord(Struct, frozen=True):
+    """The role of a user in a project. `id`: a hash of the user. `created`: when the role was set; `name`: for
+    display."""
+
+    project: str
+    id: str
+    workspace: str
+    user: str
+    role: Role
+    created: int
+    by: str
+    name: str | None = None
+
+
+class LinkRecord(Struct, frozen=True):
+    """A secret that gives a role in a project. `id`: a hash of the secret. `expires`: milliseconds since 1970."""
+
+    project: str
+    id: str
+    workspace: str
+    role: Role
+    created: int
+    by: str
+    expires: int | None = None
 
 
 class ContractRecord(Struct, frozen=True):
@@ -118,3 +226,19 @@ class NodeRecord(Struct, frozen=True):
     raft: str
     peer: str
     url: str
+
+
+def encode_meta(meta: dict[str, Any]) -> str:
+    """The metadata of a project as it is stored. Raises Rejected `invalid`."""
+    encoded = msgspec.json.encode(meta)
+    if len(encoded) > MAX_META_BYTES:
+        why = f"has {len(encoded):,} bytes as JSON, the limit is {MAX_META_BYTES:,}"
+        raise Rejected(
+            "invalid", f"meta {why}; store larger values in the project", (ValidationError(why, pointer="/meta"),)
+        )
+    return encoded.decode()
+
+
+def now() -> int:
+    """The time in the unit of all records: milliseconds since 1970."""
+    return time.time_ns() // 1_000_000

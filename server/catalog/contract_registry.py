@@ -6,7 +6,7 @@ import asyncio
 import json
 import logging
 import time
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
 from typing import Any
@@ -22,6 +22,7 @@ from ..project.contract_change import UpgradeReport
 from ..project.project import Project
 from ..schema.contract import Contract
 from .catalog_records import ContractRecord, ProjectRecord
+from .catalog_rows import WriteCatalog
 from .open_projects import OpenProjects
 from .project_index import ProjectIndex
 
@@ -41,7 +42,7 @@ class ProjectUpgrade(Struct, frozen=True):
 
 
 class ContractRegistry:
-    """All versions of all named contracts. `mutate` writes to the catalog; `is_leader` says whether this node manages
+    """All versions of all named contracts. `is_leader` says whether this node manages
     projects. Event loop's thread."""
 
     def __init__(
@@ -49,13 +50,13 @@ class ContractRegistry:
         projects: ProjectIndex,
         open_projects: OpenProjects,
         hold: Hold,
-        mutate: Callable[[Operation, str], Awaitable[None]],
+        write: WriteCatalog,
         is_leader: Callable[[], bool],
     ) -> None:
         self._projects = projects
         self._open_projects = open_projects
         self._hold = hold
-        self._mutate = mutate
+        self._write = write
         self._is_leader = is_leader
         self._versions: dict[str, list[ContractRecord]] = {}
         self._put_lock = asyncio.Lock()
@@ -90,9 +91,10 @@ class ContractRegistry:
         Upgrades open projects that use it, if no data is lost. Raises ContractInvalid.
         """
         record = await self._store(await self._parse(name, document), by)
-        users = {project.id for project in self._projects.ready() if project.contract == name}
         for project in self._open_projects.all():  # the others are upgraded when they are opened
-            if project.id in users and self._open_projects.get(project.id) is project:
+            user = self._projects.get_any(project.id)
+            is_user = user is not None and (user.state, user.contract) == ("ready", name)
+            if is_user and self._open_projects.get(project.id) is project:
                 async with self._open_projects.hold(project.id) as opened:
                     await self.upgrade_to_newest(opened, self._projects.get(project.id))
         return record
@@ -107,7 +109,7 @@ class ContractRegistry:
             if record.version > len(self._versions.get(name, [])):
                 text = json.dumps(record.document, separators=(",", ":"))
                 values = {"hash": record.hash, "document": text, "created": record.created, "by": by}
-                await self._mutate(Operation("i", "contract", (name, record.version), values), by)
+                await self._write(by, Operation("i", "contract", (name, record.version), values))
                 self.add(record)
         return record
 
@@ -122,7 +124,7 @@ class ContractRegistry:
         contract = await self._parse(name, document)
         record = self._next_version(contract, by) if dry_run else await self._store(contract, by)
         contract = replace(contract, number=record.version)
-        found = [project for project in self._projects.ready() if project.contract == name]
+        found = [project for project in self._projects.scan(contract=name) if project.state == "ready"]
         return record, [await self._upgrade(project, contract, by, dry_run, lose_data) for project in found]
 
     async def _upgrade(
@@ -175,5 +177,5 @@ class ContractRegistry:
         except (Rejected, NotProcessed) as problem:
             logger.warning(
                 "project %s keeps an older version of contract %s: %s. `sharelite contract push` shows the details.",
-                record.name, newest.name, problem,
+                record.label, newest.name, problem,
             )  # fmt: skip

@@ -102,7 +102,7 @@ class LogFollower(ABC):
 
     def resume(self) -> Iterable[str]:
         """The projects that may have work after a start or a change of leader. They run at once."""
-        return [record.id for record in self._catalog.projects.ready()]
+        return [record.id for record in self._catalog.projects.scan() if record.state == "ready"]
 
     def affects_all(self, problem: BaseException) -> bool:
         """Whether a failure would hit every project, so that all of them should wait."""

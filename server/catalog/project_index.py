@@ -1,98 +1,182 @@
-"""An in-memory index of a node's projects, by id and by name."""
+"""Finds projects in the catalog. Every query uses an index, so its cost does not depend on other workspaces."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, Literal
+import base64
+from collections.abc import Iterator, Sequence
+from typing import Any, Literal, NamedTuple
 
 import apsw
+import msgspec
+from msgspec import Struct
 
-from ..common.errors import NotFound
+from ..common.errors import BadRequest, NotFound
 from ..common.model import Operation
-from ..common.names import folded
-from .catalog_records import ProjectRecord, record_fields
+from ..common.names import folded, split_project_name
+from .catalog_records import ProjectRecord
+from .catalog_rows import CachedTable, CatalogRows, select, to_record
 
-PROJECTS = "SELECT * FROM project ORDER BY created, id"
+#: A leading minus reverses the order.
+ProjectOrder = Literal["created", "-created", "title", "-title"]
+#: Records that `scan` reads at once.
+SCAN_ROWS = 200
+#: The unary plus keeps SQLite from using the index of the state, which nearly all projects share.
+IS_READY = "+state='ready'"
 
 
-def read_projects(catalog: apsw.Connection) -> list[ProjectRecord]:
-    """Read all projects from the catalog's database. Columns are matched by name."""
-    found = []
-    cursor = catalog.execute(PROJECTS)
-    for row in cursor:
-        names = [name for name, _ in cursor.get_description()]
-        found.append(ProjectRecord(**record_fields(dict(zip(names, row, strict=True)))))
-    return found
+class ProjectSelection(Struct, frozen=True):
+    """The projects that a list includes: all, or those of some workspaces, with some ids, and of which a user is a
+    member. `within` restricts all of these to one workspace."""
+
+    everything: bool = False
+    workspaces: Sequence[str] = ()
+    ids: Sequence[str] = ()
+    member: str | None = None
+    within: str | None = None
+
+
+class PageRequest(Struct, frozen=True):
+    """`after`: the `next` of the previous page. `text`: a part of the title, in any case."""
+
+    limit: int = 100
+    after: str | None = None
+    text: str = ""
+    order: ProjectOrder = "created"
+
+
+class ProjectPage(NamedTuple):
+    """`next` is None on the last page."""
+
+    records: list[ProjectRecord]
+    next: str | None
 
 
 class ProjectIndex:
-    """The records of all projects. `on_change` gets the id of each record that is added, changed or removed."""
+    """The records of all projects. Methods raise Unavailable if the catalog cannot be read."""
 
-    def __init__(self, on_change: Callable[[str], None]) -> None:
-        self._on_change = on_change
-        self._records: dict[str, ProjectRecord] = {}
-        self._names: dict[str, str] = {}
-
-    def load(self, records: Iterable[ProjectRecord]) -> None:
-        """Replace all records."""
-        former = self._records
-        self._records = {record.id: record for record in records}
-        self._names = {folded(record.name): record.id for record in self._records.values()}
-        for project in former.keys() | self._records.keys():
-            if former.get(project) != self._records.get(project):
-                self._on_change(project)
-
-    def put(self, record: ProjectRecord) -> None:
-        """Add or update a record."""
-        self._drop_name(record.id)
-        self._records[record.id] = record
-        self._names[folded(record.name)] = record.id
-        self._on_change(record.id)
-
-    def drop(self, project: str) -> None:
-        self._drop_name(project)
-        self._records.pop(project, None)
-        self._on_change(project)
-
-    def ready(self) -> Sequence[ProjectRecord]:
-        return [record for record in self._records.values() if record.state == "ready"]
-
-    def unfinished(self) -> Sequence[ProjectRecord]:
-        """Projects that are being created or deleted."""
-        return [record for record in self._records.values() if record.state != "ready"]
-
-    def all(self) -> Sequence[ProjectRecord]:
-        """All projects, including those that are being created or deleted."""
-        return list(self._records.values())
+    def __init__(self, rows: CatalogRows) -> None:
+        self._rows = rows
+        self._table = CachedTable(rows, "project", ("id",), ProjectRecord)
 
     def get_any(self, project: str) -> ProjectRecord | None:
         """Find a project, including those that are being created or deleted."""
-        return self._records.get(project)
+        return self._table.get(project) if project.isascii() and len(project) <= 32 else None
 
     def get(self, project: str) -> ProjectRecord:
         """Raises NotFound, also for projects that are being created or deleted."""
-        record = self._records.get(project)
+        record = self.get_any(project)
         if record is None or record.state != "ready":
             raise NotFound("project", project)
         return record
 
-    def by_name(self, name: str) -> ProjectRecord | None:
-        record = self._records.get(self._names.get(folded(name), ""))
+    def resolve(self, project: str) -> ProjectRecord:
+        """Find a project by its id, by `workspace/name`, or by its name in the default workspace. Raises NotFound."""
+        return self.by_name(*split_project_name(project)) or self.get(project)
+
+    def by_name(self, workspace: str, name: str) -> ProjectRecord | None:
+        record = self.with_name(workspace, name)
         return record if record is not None and record.state == "ready" else None
 
-    def by_request(self, by: str, request: str) -> ProjectRecord | None:
+    def with_name(self, workspace: str, name: str) -> ProjectRecord | None:
+        """The project that occupies a name, even while it is being created or deleted."""
+        return next(iter(self._find("workspace=? AND fold=?", workspace, folded(name))), None)
+
+    def by_request(self, workspace: str, by: str, request: str) -> ProjectRecord | None:
         """Find the project that a request created, or is creating."""
-        return next((record for record in self._records.values() if (record.request, record.by) == (request, by)), None)
+        return next(iter(self._find("workspace=? AND by=? AND request=?", workspace, by, request)), None)
 
-    def _drop_name(self, project: str) -> None:
-        record = self._records.get(project)
-        if record is not None and self._names.get(folded(record.name)) == project:
-            del self._names[folded(record.name)]
+    def unfinished(self) -> list[ProjectRecord]:
+        """Projects that are being created or deleted."""
+        return self._find("state IN ('creating', 'deleting')")
+
+    def scan(self, *, workspace: str | None = None, contract: str | None = None) -> Iterator[ProjectRecord]:
+        """All projects in any state, or those of a workspace or a contract. They are read in pages, so you can await
+        between them. This is for background work and operators, never for a tenant's request."""
+        conditions = {"workspace=?": workspace, "contract=?": contract}
+        where = "".join(f"{condition} AND " for condition, value in conditions.items() if value is not None)
+        values = [value for value in conditions.values() if value is not None]
+        order = "created, id" if workspace is not None else "id"
+        after: tuple[Any, ...] = (0, "") if workspace is not None else ("",)
+        sql = f"SELECT * FROM project WHERE {where}({order}) > ({', '.join('?' * len(after))}) ORDER BY {order} LIMIT ?"
+        while rows := self._rows.select(sql, *values, *after, SCAN_ROWS):
+            yield from (to_record(row, ProjectRecord) for row in rows)
+            after = tuple([rows[-1][column] for column in order.split(", ")])
+
+    async def count(self, workspace: str) -> int:
+        """The number of projects in a workspace, in any state."""
+        sql = "SELECT count(*) FROM project WHERE workspace=?"
+        return int(await self._rows.read(lambda connection: connection.execute(sql, (workspace,)).get))
+
+    async def page(self, selection: ProjectSelection, request: PageRequest) -> ProjectPage:
+        """One page of the projects that are ready. Raises BadRequest for an invalid `after`."""
+        after = None if request.after is None else _decode_cursor(request.after, request.order)
+        return await self._rows.read(lambda connection: _read_page(connection, selection, request, after))
+
+    def _find(self, condition: str, *parameters: str) -> list[ProjectRecord]:
+        found = self._rows.select(f"SELECT id FROM project WHERE {condition}", *parameters)
+        return [record for row in found if (record := self.get_any(row["id"])) is not None]
 
 
-def project_operation(op: Literal["i", "u"], project: str, fields: Mapping[str, Any]) -> Operation:
-    """The operation that inserts (`i`) or updates (`u`) a catalog row, from fields of its ProjectRecord."""
-    values = {name: value for name, value in fields.items() if name != "id"}
+def _read_page(
+    connection: apsw.Connection, selection: ProjectSelection, request: PageRequest, after: tuple[Any, str] | None
+) -> ProjectPage:
+    """Read the first keys of each source, and merge them."""
+    column = "sort_title" if request.order.endswith("title") else "created"
+    is_descending = request.order.startswith("-")
+    direction = " DESC" if is_descending else ""
+    conditions = [IS_READY]
+    values: list[Any] = []
+    if request.text:
+        conditions.append("instr(sort_title, ?)")
+        values.append(folded(request.text))
+    if after is not None:
+        conditions.append(f"(project.{column}, project.id) {'<' if is_descending else '>'} (?, ?)")
+        values += after
+    rest = f"{' AND '.join(conditions)} ORDER BY 1{direction}, 2{direction} LIMIT ?"
+    keys: set[Any] = set()
+    with connection:
+        for source, parameters in _sources(selection):
+            sql = f"SELECT project.{column}, project.id FROM {source} AND {rest}"
+            keys.update(connection.execute(sql, (*parameters, *values, request.limit + 1)))
+        page = sorted(keys, reverse=is_descending)[: request.limit]
+        rows = [row for _, id in page for row in select(connection, "SELECT * FROM project WHERE id=?", (id,))]
+    cursor = base64.urlsafe_b64encode(msgspec.json.encode(page[-1])).decode() if len(keys) > len(page) else None
+    return ProjectPage([to_record(row, ProjectRecord) for row in rows], cursor)
+
+
+def _sources(selection: ProjectSelection) -> Iterator[tuple[str, Sequence[str]]]:
+    """Tables and conditions, with their parameters. CROSS JOIN fixes the order of the tables."""
+    within = () if selection.within is None else (selection.within,)
+    if selection.everything and not within:
+        yield "project WHERE true", ()
+        return
+    workspaces = [each for each in selection.workspaces if selection.within in (None, each)]
+    for workspace in within if selection.everything else workspaces:
+        yield "project WHERE workspace=?", (workspace,)
+    if selection.ids:
+        source = "json_each(?) AS ids CROSS JOIN project WHERE project.id=ids.value"
+        yield source + " AND workspace=?" * len(within), (msgspec.json.encode(selection.ids).decode(), *within)
+    if selection.member is not None:
+        source = "member CROSS JOIN project WHERE project.id=member.project AND user=?"
+        yield source + " AND member.workspace=?" * len(within), (selection.member, *within)
+
+
+def _decode_cursor(cursor: str, order: ProjectOrder) -> tuple[Any, str]:
+    try:
+        text = base64.urlsafe_b64decode(cursor)
+        if order.endswith("title"):
+            return msgspec.json.decode(text, type=tuple[str, str])
+        created, id = msgspec.json.decode(text, type=tuple[float, str])
+    except (ValueError, msgspec.DecodeError):
+        raise BadRequest("after: use `next` of the previous page, with the same sort order") from None
+    return created, id
+
+
+def project_operation(op: Literal["i", "u"], record: ProjectRecord, fields: Sequence[str]) -> Operation:
+    """The operation that inserts (`i`) or updates (`u`) these fields of a record, and the columns derived from them."""
+    values = {field: getattr(record, field) for field in fields if field != "id"}
     if "name" in values:
-        values["fold"] = folded(values["name"])
-    return Operation(op, "project", (project,), values)
+        values["fold"] = None if record.name is None else folded(record.name)
+    if "name" in values or "title" in values:
+        values["sort_title"] = folded(record.shown_title)
+    return Operation(op, "project", (record.id,), values)

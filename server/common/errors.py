@@ -197,11 +197,21 @@ class Unauthenticated(ShareliteError):
     message = "a valid token is required"
 
 
+class TokenTooLarge(Unauthenticated):
+    """The sender knows the size of its token, so this reveals nothing."""
+
+    def __init__(self, size: int, limit: int) -> None:
+        self.message = (
+            f"the token is too long: it has {size:,} characters, the limit is {limit:,}. Grant a workspace or add "
+            "members instead of listing many projects"
+        )
+
+
 class Forbidden(ShareliteError):
     code = "forbidden"
 
     def __init__(self, needed: str, role: str | None) -> None:
-        self.message = f"this requires the role {needed}; your token grants {role or 'no role'}"
+        self.message = f"this requires the role {needed}; you have {role or 'no role'}"
 
 
 class CursorGone(ShareliteError):

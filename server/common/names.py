@@ -5,7 +5,9 @@ File paths never contain these names, so the rules protect people from look-alik
 
 from __future__ import annotations
 
+import hashlib
 import re
+import secrets
 import unicodedata
 from typing import Any
 
@@ -14,9 +16,14 @@ from .json_values import SAFE_INTEGER
 from .model import MutationId, ValidationError
 
 MAX_BYTES = 200
-#: Length of a project id, in hexadecimal digits. A project has an id and a name.
+MAX_TITLE_CHARACTERS = 300
+#: Length of a project id, in hexadecimal digits.
 ID_DIGITS = 32
 is_project_id = re.compile(rf"[0-9a-f]{{{ID_DIGITS}}}").fullmatch
+#: The workspace of requests that name none.
+DEFAULT_WORKSPACE = "default"
+WORKSPACE_NAME = "[a-z0-9_-]{1,64}"
+is_workspace_name = re.compile(WORKSPACE_NAME).fullmatch
 CONTRACT_NAME = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9._-]{0,62}[A-Za-z0-9])?")
 #: Unicode categories of invisible characters: control, format, surrogate, private use, unassigned, line and paragraph
 #: separators.
@@ -34,8 +41,38 @@ def mutation_id(value: Any) -> MutationId | None:
     raise BadRequest('id: must be ["<32 hexadecimal digits>", <counter from 1>]')
 
 
+def new_project_id(workspace: str) -> str:
+    """A random id. Its first byte depends on the workspace alone, so that a router needs only the id."""
+    return hashlib.sha256(workspace.encode()).hexdigest()[:2] + secrets.token_hex(ID_DIGITS // 2 - 1)
+
+
+def split_project_name(name: str) -> tuple[str, str]:
+    """Workspace and name of `acme/Plan`. Without a slash, the workspace is `default`."""
+    workspace, slash, rest = name.partition("/")
+    return (workspace, rest) if slash else (DEFAULT_WORKSPACE, name)
+
+
+def valid_workspace_name(name: str) -> str:
+    """Raises BadRequest."""
+    if not is_workspace_name(name):
+        raise BadRequest(f"workspace {name[:80]!r}: use 1 to 64 lowercase letters, digits, '-' and '_'")
+    return name
+
+
+def valid_title(title: str) -> str:
+    """Return the title of a project in Unicode normalization form C. Raises Rejected `invalid`."""
+    title = unicodedata.normalize("NFC", title)
+    if len(title) > MAX_TITLE_CHARACTERS:
+        why = f"has more than {MAX_TITLE_CHARACTERS} characters"
+    elif any(unicodedata.category(character) in ("Cc", "Cs") for character in title):
+        why = "contains a control character"
+    else:
+        return title
+    raise Rejected("invalid", f"the title {why}", (ValidationError(why, pointer="/title"),))
+
+
 def valid_project_name(name: str) -> str:
-    """Validate a project name. It must not look like an id, because URLs and tokens accept either."""
+    """Validate a project name. It must not look like an id, because commands accept either."""
     name = valid_name(name)
     if is_project_id(folded(name)):
         raise _invalid_name("has the form of a project id (32 hexadecimal digits)")

@@ -147,7 +147,7 @@ class CatchUp:
         await self._replicated_catalog.wait_for_index(CATALOG_ID, index)
         while not self._replicated_catalog.ready:
             await asyncio.sleep(POLL_SECONDS)
-        for record in list(self._catalog.projects.all()):
+        for record in self._catalog.projects.scan():
             if record.state != "deleting":
                 await self._fetch_with_retries(record.id, index)
         for apply_queue in self._cluster.apply_queues():

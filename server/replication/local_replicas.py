@@ -74,7 +74,6 @@ class LocalReplicas:
 
     async def remove(self, project: str) -> None:
         """Delete this node's files of a deleted project."""
-        self._catalog.projects.drop(project)
         await self.close(project)
         await self._catalog.delete_summary(project)
         await self._workers.run_on_pipeline_thread(self._folders.remove, project)

@@ -16,7 +16,7 @@ import apsw
 import msgspec
 
 from ..catalog.catalog import Catalog
-from ..catalog.catalog_records import ContractRecord, NodeRecord, ProjectRecord, record_fields
+from ..catalog.catalog_records import ContractRecord, NodeRecord
 from ..catalog.project_folders import CATALOG_ID, FilesNotHere
 from ..cluster.cluster_replicator import ClusterReplicator
 from ..common.errors import Damaged, MutationOutcomeUnknown, NotLeading, NotWritable, Quarantined, ShareliteError
@@ -195,21 +195,8 @@ class ReplicatedCatalog:
                 self._catalog.nodes[id] = NodeRecord(**{**existing, "id": id, **new})
             for listener in self.on_nodes_change:
                 listener()
-        elif change.table == "project":
-            await self._apply_project_change(str(change.key[0]), change.op, record_fields(new))
-
-    async def _apply_project_change(self, id: str, op: str, values: dict[str, Any]) -> None:
-        existing = self._catalog.projects.get_any(id)
-        if op == "d":
-            self._cluster.apply_queue(id).close()
-            await self._replicas.remove(id)
-        elif op == "i" and existing is None:
-            self._catalog.projects.put(ProjectRecord(id=id, **values))
-        elif op == "u" and existing is not None:
-            record = msgspec.structs.replace(existing, **values)
-            self._catalog.projects.put(record)
-            if record.state == "deleting":
-                await self._replicas.close(id)
-            elif record.state == "ready":
-                for listener in self._catalog.on_record_change:
-                    listener(record)
+        elif change.table == "project" and change.op == "d":
+            self._cluster.apply_queue(str(change.key[0])).close()
+            await self._replicas.remove(str(change.key[0]))
+        elif change.table == "project" and new.get("state") == "deleting":
+            await self._replicas.close(str(change.key[0]))

@@ -1,4 +1,4 @@
-"""One caller's access to the catalog: list, create and import projects; read and push contracts."""
+"""One caller's access to what belongs to no single workspace: their lists and uploads, and the contracts."""
 
 from __future__ import annotations
 
@@ -6,24 +6,23 @@ import logging
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from ..access.auth import Identity
-from ..catalog.catalog_records import ContractRecord, ProjectRecord
+from ..access.auth import RANK, Identity
+from ..catalog.catalog_records import ContractRecord
 from ..catalog.contract_registry import ProjectUpgrade
-from ..common.errors import AlreadyExists, BadRequest, NotFound, Unauthenticated
-from ..schema.contract_inference import empty_contract
+from ..catalog.project_index import PageRequest, ProjectSelection
 from ..transfer.import_service import Import
-from .permissions import ProjectAction, ServerAction, is_allowed, require_action, require_name
+from .permissions import ServerAction, WorkspaceAction, require_action, require_in
 from .project_access import ProjectAccess
 from .services import Services
 
 logger = logging.getLogger(__name__)
 
 
-class ForkOrigin(NamedTuple):
-    """The project to copy. `version`: a number, the name of a version, or None for the current one."""
+class ProjectListing(NamedTuple):
+    """One page of a list. `next` is None on the last one."""
 
-    project: str
-    version: int | str | None
+    projects: list[ProjectAccess]
+    next: str | None
 
 
 class StoredContract(NamedTuple):
@@ -35,7 +34,7 @@ class StoredContract(NamedTuple):
 
 
 class CatalogAccess:
-    """Denied actions raise Forbidden. Hidden projects, contracts and imports raise NotFound."""
+    """Denied actions raise Forbidden. The imports of other users raise NotFound."""
 
     def __init__(self, services: Services, identity: Identity) -> None:
         self._services = services
@@ -43,81 +42,26 @@ class CatalogAccess:
         self._identity = identity
         self._user = identity.user
 
-    def projects(self, name: str | None) -> list[ProjectAccess]:
-        """The projects that the caller can see: all, or the one with a name. Raises Unauthenticated if there are none
-        and the caller has no token."""
-        require_action(self._identity, ServerAction.USE_CATALOG)
-        found = self._catalog.projects.ready() if name is None else [self._catalog.projects.by_name(name)]
-        visible = [record for record in found if record is not None and self._can_view(record)]
-        if not visible and self._identity.anonymous:
-            raise Unauthenticated
-        return [ProjectAccess(self._services, self._identity, record) for record in visible]
+    async def projects(self, page: PageRequest) -> ProjectListing:
+        """One page of the caller's projects in all workspaces."""
+        require_action(self._identity, ServerAction.LIST)
+        return await list_projects(self._services, self._identity, None, page)
 
-    def _can_view(self, record: ProjectRecord) -> bool:
-        rights = self._services.authorizer.rights(self._identity, record)
-        return rights is not None and rights.allow(ProjectAction.VIEW)
-
-    async def create(
-        self, name: str, contract: str | dict[str, Any], origin: ForkOrigin | None, public: bool, request: str | None
-    ) -> ProjectAccess:
-        """Create a project from a contract or its name, or fork one. A request that is repeated with the same `request`
-        id gets the project of the first attempt."""
-        require_action(self._identity, ServerAction.USE_CATALOG)
-        require_name(self._identity, name)
-        record = await self._find_earlier_attempt(request)
-        if record is None:
-            try:
-                if origin is None:
-                    if isinstance(contract, str):
-                        self.contract(contract)
-                    record = await self._catalog.create(name, contract, self._user, public, request=request)
-                elif contract != empty_contract():
-                    raise BadRequest("contract: a copy has the contract of its origin; omit this member")
-                else:
-                    record = await self._fork(origin, name, public, request)
-            except AlreadyExists:
-                record = await self._find_earlier_attempt(request)  # by another attempt that ran at the same time
-                if record is None:
-                    raise
-        logger.info("project created", extra={"project": record.id, "user": self._user})
-        return ProjectAccess(self._services, self._identity, record)
-
-    async def _find_earlier_attempt(self, request: str | None) -> ProjectRecord | None:
-        """The project that an earlier attempt of this request has created, or None. Raises NotFound if the user has
-        lost access to it since."""
-        record = None if request is None else await self._catalog.find_by_request(self._user, request)
-        if record is not None:
-            ProjectAccess(self._services, self._identity, record).require(ProjectAction.VIEW)
-        return record
-
-    async def _fork(self, origin: ForkOrigin, name: str, public: bool, request: str | None) -> ProjectRecord:
-        source = await ProjectAccess.find(self._services, self._identity, origin.project, ProjectAction.COPY)
-        version = origin.version
-        async with source.hold(ProjectAction.COPY) as project:
-            if version is None:
-                await self._services.texts.flush(project)
-            else:
-                version = await project.history.resolve_version(version)
-        return await self._catalog.fork(source.id, version, name, self._user, public, request)
+    def workspaces(self, after: str, limit: int) -> list[str]:
+        """The next workspaces by name: all for the operator, otherwise those in the caller's token."""
+        require_action(self._identity, ServerAction.LIST)
+        if self._identity.admin:
+            return [record.name for record in self._catalog.workspaces.page(after, limit)]
+        return sorted(name for name in self._identity.workspaces if name > after)[:limit]
 
     def contracts(self) -> Sequence[ContractRecord]:
-        """The newest version of each contract that the caller can see."""
+        """The newest version of each named contract."""
         require_action(self._identity, ServerAction.READ_CONTRACTS)
-        newest = self._catalog.contracts.newest()
-        if is_allowed(self._identity, ServerAction.MANAGE_CONTRACTS):
-            return newest
-        visible = {each.contract for each in self._catalog.projects.ready() if self._can_view(each)}
-        return [record for record in newest if record.name in visible]
+        return self._catalog.contracts.newest()
 
     def contract(self, name: str, version: int | None = None) -> ContractRecord:
-        """One of `contracts`. Earlier versions may describe data that no readable project has, so they need
-        `MANAGE_CONTRACTS`."""
-        if is_allowed(self._identity, ServerAction.MANAGE_CONTRACTS):
-            return self._catalog.contracts.get(name, version)
-        for record in self.contracts():
-            if record.name == name and version in (None, record.version):
-                return record
-        raise NotFound("contract", name if version is None else f"{name} version {version}")
+        require_action(self._identity, ServerAction.READ_CONTRACTS)
+        return self._catalog.contracts.get(name, version)
 
     async def push_contract(
         self, name: str, document: dict[str, Any], *, dry_run: bool, lose_data: bool
@@ -130,13 +74,6 @@ class CatalogAccess:
         if not dry_run:
             logger.info("contract stored", extra={"contract": name, "version": record.version, "user": self._user})
         return StoredContract(record, upgrades, not dry_run and record.hash not in before)
-
-    async def begin_import(self, name: str, size: int, public: bool) -> Import:
-        require_action(self._identity, ServerAction.IMPORT)
-        require_name(self._identity, name)
-        begun = await self._services.imports.begin(name, size, self._user, public)
-        logger.info("import started", extra={"import": begun.id, "user": self._user})
-        return begun
 
     def imports(self) -> list[Import]:
         """The caller's own imports."""
@@ -152,9 +89,25 @@ class CatalogAccess:
         return await self._services.imports.append(id, self._user, offset, piece)
 
     async def finish_import(self, id: str, hash: str | None) -> Import:
-        require_name(self._identity, self.find_import(id).name)
+        require_in(self._identity, self.find_import(id).settings.workspace, WorkspaceAction.CREATE)
         return await self._services.imports.finish(id, self._user, hash)
 
     async def cancel_import(self, id: str) -> None:
         require_action(self._identity, ServerAction.IMPORT)
         await self._services.imports.cancel(id, self._user)
+
+
+async def list_projects(
+    services: Services, identity: Identity, workspace: str | None, page: PageRequest
+) -> ProjectListing:
+    """The projects for which `ProjectAccess.is_listed` holds, in one workspace or in all."""
+    selection = ProjectSelection(
+        everything=identity.admin,
+        workspaces=[name for name, role in identity.workspaces.items() if RANK[role]],
+        ids=[*identity.projects, *identity.edits],
+        member=identity.user,
+        within=workspace,
+    )
+    found = await services.catalog.projects.page(selection, page)
+    projects = [ProjectAccess(services, identity, record) for record in found.records]
+    return ProjectListing([project for project in projects if project.is_listed], found.next)

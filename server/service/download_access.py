@@ -11,10 +11,11 @@ from typing import Any, Literal, NamedTuple
 
 from ..access.auth import ANONYMOUS_IDENTITY
 from ..catalog.catalog_records import ProjectRecord
-from ..common.errors import Damaged, Forbidden, NotFound, ShareliteError, Unavailable
+from ..common.errors import Damaged, Forbidden, NotFound, ShareliteError, Unauthenticated, Unavailable
 from ..processes.budget import Reservation
 from ..storage.snapshots.manifest import Snapshot
 from ..storage.snapshots.page_diff import differing
+from ..storage.snapshots.signed_urls import SignatureInvalid
 from ..storage.snapshots.snapshot_store import Snapshots
 from .feed_access import CommitReader
 from .permissions import ProjectAction, ProjectRights
@@ -45,8 +46,18 @@ class SignedAccess(ProjectAccess):
     @staticmethod
     async def verify(services: Services, project: str, file: str, signature: str) -> SignedAccess:
         """Raises SignatureInvalid before the project is looked up, which would reveal whether it exists; NotFound."""
-        expires = services.signer.check(project, file, signature, time.time())
-        return SignedAccess(services, await services.catalog.find(project), expires)
+        signed = services.signer.check(project, file, signature, time.time())
+
+        def find() -> ProjectRecord:
+            record = services.catalog.projects.get(project)
+            if signed.grant and not services.authorizer.is_unchanged(project, signed.grant):
+                raise Unauthenticated
+            return record
+
+        try:
+            return SignedAccess(services, await services.catalog.look_up(find), signed.expires)
+        except Unauthenticated:
+            raise SignatureInvalid("the access that this URL came from has changed") from None
 
     def require(self, action: ProjectAction) -> ProjectRights:
         if action is not ProjectAction.READ_SNAPSHOT:
@@ -75,8 +86,7 @@ class DownloadAccess:
     @property
     def is_public(self) -> bool:
         """Whether anyone can read the snapshots, without a token or a signature."""
-        rights = self._services.authorizer.rights(ANONYMOUS_IDENTITY, self._access.record)
-        return rights is not None and rights.allow(ProjectAction.READ_SNAPSHOT)
+        return self._access.record.public
 
     def store(self, action: ProjectAction = ProjectAction.DOWNLOAD) -> Snapshots:
         """The snapshots that this node stores."""
@@ -86,8 +96,10 @@ class DownloadAccess:
     def describe(self, snapshot: Snapshot, root: str) -> dict[str, Any]:
         """A snapshot with a URL below `root` that this caller can use."""
         self._access.require(ProjectAction.DOWNLOAD)
+        grant = self._access.grant
+        assert grant is not None
         return self._services.signer.describe(
-            snapshot, self.is_public, time.time(), self._access.identity.expires, root
+            snapshot, self.is_public, time.time(), self._access.identity.expires, root, grant.stamp
         )
 
     async def newest(self) -> Snapshot | None:

@@ -60,7 +60,7 @@ class OperatorAccess:
         self._identity = identity
 
     async def cluster_status(self) -> ClusterStatus:
-        return await self._node(ServerAction.VIEW_CLUSTER).status()
+        return await self._node(ServerAction.MANAGE_CLUSTER).status()
 
     async def remove_node(self, node: str) -> None:
         await self._node(ServerAction.MANAGE_CLUSTER).remove(node)
@@ -76,26 +76,27 @@ class OperatorAccess:
         backup = self._backup()
         scheduler = backup.scheduler
         projects = []
-        for record in self._services.catalog.projects.ready():
+        for record in self._services.catalog.projects.scan():
+            if record.state != "ready":
+                continue
             position = scheduler.uploaded(record.id)
             problem = scheduler.problems.get(record.id)
             version, snapshot = (None, None) if position is None else (position.version, position.snapshot)
-            projects.append(BackedUpProject(record.id, record.name, version, snapshot, problem))
+            projects.append(BackedUpProject(record.id, record.label, version, snapshot, problem))
         lag = asdict(_progress(backup))
         return BackupStatus(**lag, address=scheduler.address, problem=scheduler.problem, projects=projects)
 
     async def restore_as_new(self, project: str, point: RestorePoint, name: str | None) -> RestoredProject:
         """`project`: id or name in the backup."""
         record, done = await self._backup().restores.restore_as_new(project, point, name, self._identity.user)
-        return RestoredProject(record.id, record.name, done.version, replaced=False)
+        return RestoredProject(record.id, record.label, done.version, replaced=False)
 
     async def restore_in_place(self, project: str, point: RestorePoint) -> RestoredProject:
         """`project`: id or name."""
         restores = self._backup().restores
-        projects = self._services.catalog.projects
-        record = projects.by_name(project) or projects.get(project)
+        record = self._services.catalog.projects.resolve(project)
         done = await restores.restore_in_place(record, point)
-        return RestoredProject(record.id, record.name, done.version, replaced=True)
+        return RestoredProject(record.id, record.label, done.version, replaced=True)
 
     def _backup(self) -> Backup:
         """Raises NoBackup."""
@@ -117,7 +118,7 @@ class OperatorAccess:
         except Unavailable:
             if sees_reasons:
                 raise
-            raise Unavailable("the server is not ready; to see why, send a token with the role owner for `*`") from None
+            raise Unavailable("the server is not ready; to see why, send a token with the claim `admin`") from None
         report: dict[str, object] = {"status": "ready"}
         if sees_reasons and (lost := await services.catalog.lost_history()):
             report["history_lost"] = lost

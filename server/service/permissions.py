@@ -5,18 +5,18 @@ from __future__ import annotations
 from enum import Enum
 from typing import Literal, NamedTuple
 
-from starlette.requests import HTTPConnection
-
-from ..access.auth import ANONYMOUS, ANONYMOUS_IDENTITY, RANK, Authenticate, Identity, Role
-from ..catalog.catalog_records import ProjectRecord
+from ..access.auth import RANK, Identity, Role, WorkspaceRole
 from ..common.errors import Forbidden, NotFound, Unauthenticated
 from ..sql.sql_requests import SqlRequest
+
+#: The roles in a workspace that allow creating projects there.
+CREATORS = ("member", "editor", "owner")
 
 
 class ProjectAction(Enum):
     """An action on one project, with the lowest role that may perform it."""
 
-    VIEW = "reader", "get its name, contract and tables"
+    VIEW = "reader", "get its title, contract and tables; stop being a member"
     QUERY = "reader", "read rows with SQL, and search"
     FOLLOW = "reader", "receive commits and presence"
     DOWNLOAD = "reader", "get the database, exports, and the URLs of snapshots"
@@ -29,29 +29,44 @@ class ProjectAction(Enum):
     ROLL_BACK = "editor", "restore the rows of a version"
     MERGE = "editor", "merge another project into it"
     CHANGE_TABLES = "owner", "create, alter and drop tables with SQL"
-    CLAIM_NAME = "owner", "create or import a project with its name, or rename one to it"
-    UPDATE = "owner", "rename it, and make it public"
+    UPDATE = "owner", "change its title, metadata and name, and make it public"
+    SHARE = "owner", "list and change its members and links"
     DELETE = "owner", "delete it"
 
     def __init__(self, role: Role, description: str) -> None:
         self.role = role
 
 
-class ServerAction(Enum):
-    """An action that belongs to no single project. It needs nothing (`anyone`), a valid token (`user`), or a role for
-    `*`."""
+class WorkspaceAction(Enum):
+    """An action on one workspace. It needs a login (`user`), one of the roles in `CREATORS` (`member`), the role
+    `owner`, or the operator (`admin`)."""
 
-    USE_CATALOG = "anyone", "get one's user; list and create projects, each of which needs its own action"
-    IMPORT = "user", "upload files, and see one's own uploads"
-    READ_CONTRACTS = "user", "read the contracts of readable projects"
-    VIEW_CLUSTER = "user", "get the state of the cluster"
-    MANAGE_CONTRACTS = "owner", "read all versions of all contracts, and push new ones"
-    MANAGE_CLUSTER = "owner", "remove nodes, and transfer leadership"
-    MANAGE_BACKUP = "owner", "get the state of the backup, and restore projects"
-    MONITOR = "owner", "read metrics, and why the server is not ready"
+    LIST = "user", "list the projects there that one can open"
+    CREATE = "member", "create, fork and import projects, and give them names"
+    MANAGE = "owner", "get and change its settings, and remove users from all its projects"
 
-    def __init__(self, role: Role | Literal["anyone", "user"], description: str) -> None:
+    def __init__(self, role: Literal["user", "member", "owner", "admin"], description: str) -> None:
         self.role = role
+
+
+class ServerAction(Enum):
+    """An action that belongs to no single workspace. It needs nothing (`anyone`), a login (`user`), the right to create
+    projects in any workspace (`member`), or the operator (`admin`)."""
+
+    IDENTIFY = "anyone", "get one's user"
+    LIST = "user", "list one's projects and workspaces"
+    IMPORT = "user", "see, continue and cancel one's own uploads"
+    READ_CONTRACTS = "member", "read named contracts"
+    MANAGE_CONTRACTS = "admin", "push contracts"
+    MANAGE_CLUSTER = "admin", "get the state of the cluster, remove nodes, and transfer leadership"
+    MANAGE_BACKUP = "admin", "get the state of the backup, and restore projects"
+    MONITOR = "admin", "read metrics, and why the server is not ready"
+
+    def __init__(self, role: Literal["anyone", "user", "member", "admin"], description: str) -> None:
+        self.role = role
+
+
+Action = ProjectAction | WorkspaceAction | ServerAction
 
 
 def sql_action(request: SqlRequest) -> ProjectAction:
@@ -70,31 +85,6 @@ class ProjectRights(NamedTuple):
         return RANK[self.role] >= RANK[action.role] or (action is ProjectAction.MUTATE and bool(self.edits))
 
 
-class Authorizer:
-    """Finds the identity of a caller, and its rights. `public`: patterns of projects that anyone can read."""
-
-    def __init__(self, authenticate: Authenticate, public: tuple[str, ...] = ()) -> None:
-        self._authenticate = authenticate
-        self._public = Identity(ANONYMOUS, tuple((pattern, "reader") for pattern in public))
-
-    async def identify(self, token: str | None, connection: HTTPConnection) -> Identity:
-        """The identity behind a token, or an anonymous one if there is no token. Raises Unauthenticated for an invalid
-        token."""
-        identity = await self._authenticate(token, connection)
-        if identity is None and token is not None:
-            raise Unauthenticated
-        return identity or ANONYMOUS_IDENTITY
-
-    def rights(self, identity: Identity, project: ProjectRecord) -> ProjectRights | None:
-        """None if the project is hidden from this caller."""
-        role = identity.role(project.name, project.id)
-        if role is None:
-            role = "reader" if project.public else self._public.role(project.name, project.id)
-        if role is None:
-            return None
-        return ProjectRights(role, identity.may_edit(project.name, project.id) if identity.edits else ())
-
-
 def hidden_project(identity: Identity, project: str) -> Unauthenticated | NotFound:
     """The error for a project that is hidden or does not exist. Callers cannot tell these apart."""
     return Unauthenticated() if identity.anonymous else NotFound("project", project[:64])
@@ -102,23 +92,34 @@ def hidden_project(identity: Identity, project: str) -> Unauthenticated | NotFou
 
 def is_allowed(identity: Identity, action: ServerAction) -> bool:
     if action.role == "user":
-        return not identity.anonymous
-    return action.role == "anyone" or RANK[identity.role_everywhere()] >= RANK[action.role]
+        return identity.is_signed_in
+    if action.role == "member":
+        return can_create_projects(identity)
+    return action.role == "anyone" or identity.admin
 
 
 def require_action(identity: Identity, action: ServerAction) -> None:
     """Raises Forbidden."""
     if not is_allowed(identity, action):
-        raise Forbidden(action.role, identity.role_everywhere())
+        raise Forbidden(action.role, None)
 
 
-def require_name(identity: Identity, name: str, id: str | None = None) -> None:
-    """Check that a project may get this name. `id`: of an existing project. Raises Forbidden."""
-    role = identity.role(name, id)
-    if RANK[role] < RANK[ProjectAction.CLAIM_NAME.role]:
-        raise Forbidden(ProjectAction.CLAIM_NAME.role, role)
+def is_allowed_in(identity: Identity, workspace: str, action: WorkspaceAction) -> bool:
+    """Only the token decides, so the answer reveals nothing about the workspace."""
+    role: WorkspaceRole | None = identity.workspace_role(workspace)
+    if action.role == "user":
+        return identity.is_signed_in
+    if action.role == "member":
+        return role in CREATORS
+    return identity.admin or role == action.role
+
+
+def require_in(identity: Identity, workspace: str, action: WorkspaceAction) -> None:
+    """Raises Forbidden."""
+    if not is_allowed_in(identity, workspace, action):
+        raise Forbidden(f"{action.role} in the workspace {workspace!r}", identity.workspace_role(workspace))
 
 
 def can_create_projects(identity: Identity) -> bool:
-    """Whether `require_name` accepts at least one name."""
-    return any(RANK[role] >= RANK[ProjectAction.CLAIM_NAME.role] for _, role in identity.grants)
+    """Whether the caller can create projects in at least one workspace."""
+    return identity.admin or any(role in CREATORS for role in identity.workspaces.values())

@@ -8,12 +8,13 @@ from __future__ import annotations
 import logging
 import secrets
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, nullcontext
-from typing import Literal, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from ..access.auth import Identity
 from ..catalog.catalog_records import ProjectRecord
-from ..common.errors import Forbidden, NotFound, ShareliteError
+from ..common.errors import Forbidden, NotFound, ShareliteError, Unauthenticated
 from ..common.model import ContractChange, Mutation, Outcome
+from ..common.names import DEFAULT_WORKSPACE
 from ..project.project import Project
 from ..project.search.project_search import Hits, SearchQuery, find
 from ..project.sql.project_sql import wait_for_version
@@ -22,7 +23,8 @@ from ..storage.project_summaries import ProjectSummary
 from ..sync.mutations.edit_rights import authorize_mutation
 from ..transfer.csv.csv_import import CsvImported, CsvOptions
 from ..transfer.new_keys import autoincrement_numbers
-from .permissions import ProjectAction, ProjectRights, hidden_project, require_name
+from .authorizer import Grant
+from .permissions import ProjectAction, ProjectRights, WorkspaceAction, hidden_project, require_in
 from .services import Services
 
 logger = logging.getLogger(__name__)
@@ -46,8 +48,8 @@ class ProjectStatus(NamedTuple):
 
 
 class ProjectAccess:
-    """Each action checks the rights that the caller has at that moment, because a project can be renamed or deleted
-    while a request arrives or a connection is open (SPEC P9). Denied actions raise as `require`.
+    """Each action checks the rights that the caller has at that moment, because a member can be removed while a
+    request arrives or a connection is open (SPEC P9). Denied actions raise as `require`.
 
     A connection replaces `identity` when its client sends a new token.
     """
@@ -70,25 +72,39 @@ class ProjectAccess:
         by_name: bool = False,
         level: ReadLevel = "any",
     ) -> ProjectAccess:
-        """Find a project by id or name, if the caller may perform an action. Raises as `require`, and Unavailable if
-        this node cannot reach or prove the consistency level."""
+        """Find a project by its id, or by its name in the default workspace, if the caller may perform an action.
+        Raises as `require`, and Unavailable if this node cannot reach or prove the consistency level."""
         node = services.node
         index = None
         if level in ("linearizable", "strict"):
             index = await node.wait_for_catalog(level == "strict")  # the catalog is current, too
+
+        def find_visible() -> ProjectAccess:
+            projects = services.catalog.projects
+            record = projects.by_name(DEFAULT_WORKSPACE, project) if by_name else projects.get_any(project)
+            access = None if record is None or record.state != "ready" else ProjectAccess(services, identity, record)
+            if access is None or not (access.is_listed if by_name else access.grant):
+                raise hidden_project(identity, f"name:{project}" if by_name else project)
+            return access
+
+        access = await services.catalog.look_up(find_visible)
         try:
-            record = await (services.catalog.find_named(project) if by_name else services.catalog.find(project))
-            access = ProjectAccess(services, identity, record)
             access.require(action)
-        except NotFound:  # must not reveal the id of a hidden project
-            raise hidden_project(identity, f"name:{project}" if by_name else project) from None
         except Forbidden as forbidden:
             if action is ProjectAction.MUTATE and not identity.anonymous:
-                raise MutationForbidden(forbidden, (await services.catalog.summary(record.id)).version) from None
+                raise MutationForbidden(forbidden, (await services.catalog.summary(access.id)).version) from None
             raise
         if index is not None:
-            await node.wait_for_index(record.id, index)
+            await node.wait_for_index(access.id, index)
         return access
+
+    def can(self, action: ProjectAction) -> bool:
+        """Whether `require` accepts an action now."""
+        try:
+            self.require(action)
+        except (Forbidden, NotFound, Unauthenticated):
+            return False
+        return True
 
     def require(self, action: ProjectAction) -> ProjectRights:
         """The caller's current rights. Raises Forbidden if they do not allow the action, and NotFound or
@@ -176,25 +192,27 @@ class ProjectAccess:
         return ProjectStatus(summary, newest is not None and summary.contract not in (None, newest))
 
     @property
-    def rights(self) -> ProjectRights | None:
+    def grant(self) -> Grant | None:
         """For `record`. None if the caller's own change has ended their access."""
-        return self.services.authorizer.rights(self.identity, self.record)
+        return self.services.authorizer.grant(self.identity, self.record)
 
-    async def update(self, name: str | None, public: bool | None) -> None:
-        """Rename the project, and change whether everyone can read it. None keeps the current value."""
-        self.require(ProjectAction.UPDATE)
+    @property
+    def is_listed(self) -> bool:
+        """Whether the caller finds the project in lists and by name, and sees its users. `public` and links give access
+        to its content only."""
+        grant = self.grant
+        return grant is not None and grant.source in ("token", "member")
+
+    async def update(self, **changed: Any) -> None:
+        """See `Catalog.update`. A name also needs the right to create projects in the workspace; otherwise an invited
+        owner could take a name that the workspace is about to open."""
         catalog = self.services.catalog
-        if name is not None:
-            require_name(self.identity, name, self.id)
-            self._announce(await catalog.rename(self.id, name, self.identity.user))  # now: `set_public` can fail
-        if public is not None:
-            self._announce(await catalog.set_public(self.id, public, self.identity.user))
+        async with catalog.workspaces.lock(self.record.workspace):
+            self.require(ProjectAction.UPDATE)
+            if changed.get("name") not in (None, self.record.name):
+                require_in(self.identity, self.record.workspace, WorkspaceAction.CREATE)
+            self.record = await catalog.update(self.id, self.identity.user, **changed)
         logger.info("project updated", extra=self.log_fields())
-
-    def _announce(self, record: ProjectRecord) -> None:
-        self.record = record
-        for listener in self.services.on_access_change:
-            listener(record)
 
     async def delete(self) -> None:
         self.require(ProjectAction.DELETE)

@@ -3,23 +3,23 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import NamedTuple
 
 from ..backup.backup_scheduler import BackupScheduler
 from ..backup.restore_service import RestoreService
 from ..catalog.catalog import Catalog
-from ..catalog.catalog_records import ProjectRecord
 from ..catalog.text_compaction import TextCompaction
 from ..common.metrics import Metrics
+from ..config import Limits
 from ..project.project import Project
-from ..project.sql.interactive_transactions import InteractiveTransactions
+from ..project.sql.interactive_transactions import InteractiveTransactions, update_transaction_rights
 from ..replication.node import Node
 from ..storage.snapshots.signed_urls import Signer
 from ..transfer.export_service import ExportService
 from ..transfer.import_service import ImportService
-from .permissions import Authorizer
+from .authorizer import Authorizer
 
 
 class Backup(NamedTuple):
@@ -43,6 +43,7 @@ class Services:
         exports: ExportService,
         texts: TextCompaction,
         backup: Backup | None,
+        limits: Limits,
     ) -> None:
         self.catalog = catalog
         self.authorizer = authorizer
@@ -53,9 +54,8 @@ class Services:
         self.exports = exports
         self.texts = texts
         self.backup = backup
+        self.limits = limits
         self.transactions = InteractiveTransactions()
-        #: Called after a change of a project that can affect who has access to it.
-        self.on_access_change: list[Callable[[ProjectRecord], None]] = []
         self.stopping = False
         self._watchers: set[asyncio.Event] = set()
 
@@ -68,6 +68,12 @@ class Services:
         """Let the feeds that callers follow check whether they may continue."""
         for event in self._watchers:
             event.set()
+
+    def update_rights(self, project: str) -> None:
+        """Let the feeds and transactions of a project check whether their callers still have access."""
+        if (opened := self.catalog.opened(project)) is not None:
+            opened.feed.wake()
+            update_transaction_rights(opened)
 
     @asynccontextmanager
     async def watch(self, project: Project) -> AsyncIterator[asyncio.Event]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator
 from contextlib import AsyncExitStack, aclosing
+from functools import partial
 
 from ..access.auth import Identity
 from ..common.errors import BadRequest, ShareliteError, Unauthenticated
@@ -75,7 +76,9 @@ class SqlAccess:
         access = self._access
         mode = _allowed_mode(access, mode)
         async with access.hold(ProjectAction.QUERY) as project:  # the transaction keeps the project open afterwards
-            return await self._transactions.begin(project, access.identity.user, mode, client)
+            return await self._transactions.begin(
+                project, access.identity.user, mode, partial(_may_continue, access), client
+            )
 
     def transaction(self, name: str) -> InteractiveTransaction:
         """One of the caller's transactions. Raises LeaseExpired."""
@@ -117,7 +120,7 @@ class SqlSession:
         return project.version, project.epoch
 
     def check(self) -> ProjectRights:
-        """Call this for every message: tokens expire, and projects are renamed or deleted. An error ends the
+        """Call this for every message: tokens expire, members are removed, and projects are deleted. An error ends the
         connection."""
         if self._access.identity.is_expired:
             raise Unauthenticated
@@ -178,7 +181,9 @@ class SqlSession:
         else:
             project = await access.keep_open(ProjectAction.QUERY, self._stack)
             await project_sql.wait_for_version(project, version)
-            self.transaction = await InteractiveTransaction.begin(project, access.identity.user, mode)
+            self.transaction = await InteractiveTransaction.begin(
+                project, access.identity.user, mode, partial(_may_continue, access)
+            )
         return self.transaction
 
     async def commit(self, lost: str | None, id: MutationId | None, tag: str | None) -> Outcome:
@@ -224,6 +229,10 @@ def _allowed_mode(access: ProjectAccess, mode: Mode) -> Mode:
     """`immediate` blocks other writers, so it counts as a write. Callers who cannot write get `read_only`."""
     rights = access.require(ProjectAction.WRITE if mode == "immediate" else ProjectAction.QUERY)
     return mode if rights.allow(ProjectAction.WRITE) else "read_only"
+
+
+def _may_continue(access: ProjectAccess, is_writing: bool) -> bool:
+    return access.can(ProjectAction.WRITE if is_writing else ProjectAction.QUERY)
 
 
 def _check_in_transaction(access: ProjectAccess, request: SqlRequest) -> None:

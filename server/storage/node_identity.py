@@ -12,7 +12,7 @@ from ..common.errors import Damaged, ShareliteError
 from .files import Files
 
 #: Increase it when older data directories can no longer be opened.
-FORMAT = 3
+FORMAT = 4
 #: Folders of a cluster node: its Raft journal, and the Raft journal of a cluster that it has left, while being removed.
 JOURNAL = "raft"
 LEFT_JOURNAL = "raft.left"

@@ -13,7 +13,6 @@ import asyncio
 import hashlib
 import logging
 import os
-import secrets
 import shutil
 import time
 from collections.abc import Callable
@@ -23,6 +22,8 @@ from typing import TYPE_CHECKING, Any, Literal, TypeVar
 import msgspec
 from msgspec import Struct
 
+from ..catalog.catalog import Catalog, new_record
+from ..catalog.catalog_records import ProjectSettings
 from ..common.errors import (
     AlreadyExists,
     Conflict,
@@ -35,7 +36,7 @@ from ..common.errors import (
     Unavailable,
 )
 from ..common.imported_schema import SkippedItem
-from ..common.names import valid_project_name
+from ..common.names import new_project_id
 from ..config import Limits
 from ..platforms import system
 from ..processes.budget import SharedSlots
@@ -44,7 +45,6 @@ from . import transfer_worker
 from .csv import csv_import
 
 if TYPE_CHECKING:
-    from ..catalog.catalog import Catalog
     from ..project.workers import Workers
     from ..storage.files import Files
 
@@ -77,10 +77,9 @@ class Import(Struct):
     """
 
     id: str
-    name: str
+    settings: ProjectSettings
     user: str
     size: int
-    public: bool
     created: int
     state: State = "receiving"
     received: int = 0
@@ -128,8 +127,8 @@ class ImportService:
                 continue
             self._imports[name] = job
             if job.state == "working":
-                was_created = any(record.id == job.project for record in self._catalog.projects.ready())
-                job.state = "ready" if was_created else "receiving"
+                record = self._catalog.projects.get_any(job.project or "")
+                job.state = "ready" if record is not None and record.state == "ready" else "receiving"
             if job.state == "receiving":
                 job.received = min(job.size, self._path(job).stat().st_size if self._path(job).exists() else 0)
 
@@ -153,11 +152,11 @@ class ImportService:
         own = (each for each in self._imports.values() if each.user == user)
         return sorted(own, key=lambda each: (each.created, each.id))
 
-    async def begin(self, name: str, size: int, user: str, public: bool) -> Import:
+    async def begin(self, settings: ProjectSettings, size: int, user: str) -> Import:
         """Start an import. Raises AlreadyExists, Rejected (invalid name), TooLarge, RateLimited and Unavailable (no
         disk space)."""
-        name = valid_project_name(name)
-        if self._catalog.projects.by_name(name) is not None:
+        name = new_record(settings, user, None).name
+        if name is not None and self._catalog.projects.by_name(settings.workspace, name) is not None:
             raise AlreadyExists("project", name)
         if size > self._limits.file:
             raise TooLarge("the file", size, self._limits.file)
@@ -168,7 +167,7 @@ class ImportService:
                 self._workers.reads.submit(self._files.remove_folder, self._folder / old.id)
         if sum(each.user == user and each.unfinished for each in self._imports.values()) >= self._limits.imports:
             raise RateLimited("unfinished imports", 60.0)
-        new = Import(secrets.token_hex(16), name, user, size, public, time.time_ns() // 1_000_000)
+        new = Import(new_project_id(settings.workspace), settings, user, size, time.time_ns() // 1_000_000)
         await self._in_thread(self._prepare, new)
         self._imports[new.id] = new
         return new
@@ -195,7 +194,7 @@ class ImportService:
             self._expect(job, "receiving", "failed")
             if job.received != job.size:
                 raise Conflict(f"only {job.received:,} of {job.size:,} bytes have arrived")
-            project = secrets.token_hex(16)
+            project = new_project_id(job.settings.workspace)
             # Written first: if the disk is full, the import is still `receiving` and can be finished later.
             await self._in_thread(
                 self._write, msgspec.structs.replace(job, state="working", problem=None, project=project)
@@ -262,7 +261,7 @@ class ImportService:
         job.report = ImportReport(built.rows, built.skipped)
         report_progress("creating", 0, 0)
         assert job.project is not None
-        await self._catalog.create_from_import(job.project, job.name, contract, built.base, base, job.user, job.public)
+        await self._catalog.create_from_import(job.project, job.settings, contract, built.base, base, job.user)
 
     def _expect(self, job: Import, *states: State) -> None:
         if job.state not in states:

@@ -32,9 +32,9 @@ from tests.support.web_console import (
 )
 
 USERS = {
-    "olga": Identity("olga", (("*", "owner"),)),
-    "ed": Identity("ed", (("*", "editor"),)),
-    "rita": Identity("rita", (("*", "reader"),)),
+    "olga": Identity("olga", admin=True),
+    "ed": Identity("ed", {"default": "editor"}),
+    "rita": Identity("rita", {"default": "reader"}),
     "pat": Identity("pat", (), edits=(("*", ("book.stock", "review@by")),)),
 }
 

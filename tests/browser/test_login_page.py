@@ -44,7 +44,7 @@ def run_sample(page: Page, sample: str) -> Any:
 
 def tokens(folder: Path) -> tuple[str, str]:
     """A token for an owner, with a new key file in the folder, and the one of the page's sample."""
-    create = ("-m", "sharelite", "token", "--key", "keys.json", "--create", "--user", "olga", "--role", "owner")
+    create = ("-m", "sharelite", "token", "--key", "keys.json", "--create", "--user", "olga", "--admin")
     owner, ada = (
         subprocess.run([sys.executable, *arguments], cwd=folder, check=True, capture_output=True, text=True).stdout
         for arguments in (create, ("-c", f"{CREATE_TOKEN}\nprint(token)"))

@@ -85,7 +85,7 @@ def test_the_demo_sends_a_token_to_a_server_with_keys(tmp_path: Path, open_windo
     keys = tmp_path / "keys.json"
 
     def token(role: str, expires: str = "1h") -> str:
-        rights = ("--project", "*", "--role", role, "--expires", expires)
+        rights = ("--workspace", "default", "--role", role, "--expires", expires)
         return output_of("token", "--key", keys, "--create", "--user", "ada", *rights).strip()
 
     owner = token("owner")

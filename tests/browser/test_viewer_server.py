@@ -175,7 +175,7 @@ def test_a_private_project_requires_a_signed_url_or_a_token(chromium: Browser, t
     def token(*rights: str) -> str:
         return output_of("token", "--key", keys, "--create", "--user", "ada", *rights).strip()
 
-    owner = {"authorization": f"Bearer {token('--project', '*', '--role', 'owner')}"}
+    owner = {"authorization": f"Bearer {token('--admin')}"}
     with RunningServer(tmp_path / "data", "--keys", str(keys)) as server, window_opener(chromium) as open_one:
         made = server.request("POST", "/v1/projects", {"name": "Größe, 'x' & y", "contract": CONTRACT}, owner)[1]["id"]
         rows = {"changes": [["i", "part", ["p1"], {"assembly": "a"}]]}

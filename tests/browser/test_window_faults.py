@@ -54,7 +54,7 @@ FIRST_VERSION = 2
 
 
 def token_of(user: str, keys: Path) -> str:
-    return output_of("token", "--key", keys, "--create", "--user", user, "--project", "*", "--role", "owner").strip()
+    return output_of("token", "--key", keys, "--create", "--user", user, "--admin").strip()
 
 
 class User:

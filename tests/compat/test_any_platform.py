@@ -121,7 +121,7 @@ def test_search_works_in_any_folder(server: RunningServer) -> None:  # X2
 
 def test_commands_do_not_expand_patterns(tmp_path: Path) -> None:  # X2
     (tmp_path / "team-notes.txt").touch()
-    token = command("token", "--key", "keys.json", "--create", "--user", "ada", "--project", "team-*", cwd=tmp_path)
+    token = command("token", "--key", "keys.json", "--create", "--user", "ada", "--workspace", "team", cwd=tmp_path)
     assert jwt.decode(token.strip(), options={"verify_signature": False})["projects"] == {"team-*": "editor"}
 
 

@@ -13,6 +13,7 @@ import apsw
 
 from sharelite.backup.uploader import Uploader, UploadTask
 from sharelite.catalog.catalog import Catalog
+from sharelite.catalog.catalog_records import ProjectSettings
 from sharelite.config import BackupPolicy
 from sharelite.platforms import system
 from sharelite.storage.files import Files
@@ -84,7 +85,7 @@ def test_a_project_is_deleted_while_it_is_uploaded(tmp_path: Path) -> None:
             wait([deleted], HOLD)
 
     async def scenario(catalog: Catalog) -> None:
-        project = (await catalog.create("Rome", SCENE, "ann")).id
+        project = (await catalog.create(ProjectSettings("Rome"), SCENE, "ann")).id
         uploader = Uploader(SlowStore(tmp_path / "backup"), Files(), tmp_path, BackupPolicy())
         with ThreadPoolExecutor() as pool:
             upload = pool.submit(uploader.upload, UploadTask(project, str(tmp_path / "projects" / project), "Rome"))

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from sharelite.catalog.catalog import Catalog
+from sharelite.catalog.catalog_records import ProjectSettings
 from sharelite.common.errors import ShareliteError
 from sharelite.common.model import Edit, Mutation, Operation
 from sharelite.storage.snapshots.snapshot_store import SnapshotStores
@@ -30,7 +31,7 @@ def before(tmp_path_factory: pytest.TempPathFactory) -> Path:
     data = tmp_path_factory.mktemp("before")
 
     async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
-        record = await catalog.create("Rome", SCENE, "ann")
+        record = await catalog.create(ProjectSettings("Rome"), SCENE, "ann")
         async with catalog.hold(record.id) as project:
             await project.mutate(edit(insert("note", "a", text="one")))
             await project.snapshot()
@@ -44,14 +45,14 @@ def history_scenario(steps: Steps, at: int) -> Scenario:
     """Name a version, restore one, fork. Counting starts once the project is open."""
 
     async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
-        rome = catalog.projects.by_name("Rome")
+        rome = catalog.projects.by_name("default", "Rome")
         assert rome is not None
         async with catalog.hold(rome.id) as project:
             steps.count = 0
             steps.at = at
             await project.history.name_version("good", "ann", 2)
             await project.history.rollback(2, "ann")
-        await catalog.fork(rome.id, 2, "Bern", "ann")
+        await catalog.fork(rome.id, 2, ProjectSettings("Bern"), "ann")
 
     return scenario
 
@@ -63,16 +64,16 @@ async def rows(catalog: Catalog, id: str) -> tuple[int, State]:
 
 async def check_after_restart(catalog: Catalog, snapshot_stores: SnapshotStores) -> list[Any]:
     """The completed steps. Checks that each is applied completely or not at all, in order, and can be repeated."""
-    rome = catalog.projects.by_name("Rome")
+    rome = catalog.projects.by_name("default", "Rome")
     assert rome is not None
     version, found = await rows(catalog, rome.id)
     texts = [row.get("text") for (table, _), row in sorted(found.items()) if table == "note"]
     async with catalog.hold(rome.id) as project:
         named = [named_version.version for named_version in await project.history.named_versions()]
     assert (version, texts) in ((3, ["two", None]), (4, ["one"])) and named in ([], [2])
-    bern = catalog.projects.by_name("Bern")
+    bern = catalog.projects.by_name("default", "Bern")
     if bern is None:
-        bern = await catalog.fork(rome.id, 2, "Bern", "ann")
+        bern = await catalog.fork(rome.id, 2, ProjectSettings("Bern"), "ann")
         forked = False
     else:
         forked = True

@@ -16,11 +16,13 @@ from typing import Any
 import pytest
 
 from sharelite.catalog.catalog import Catalog
+from sharelite.catalog.catalog_records import ProjectSettings
 from sharelite.common.errors import AlreadyExists, ShareliteError
 from sharelite.common.model import Edit, Mutation
 from sharelite.replication.single_server import SingleServer
 from sharelite.storage.files import Files
 from sharelite.storage.snapshots.snapshot_store import SnapshotStores
+from tests.support.catalog_queries import ready_projects
 from tests.support.faulty_disk import FaultyFiles, Steps
 from tests.support.in_process_workers import resources_on
 from tests.support.write_pipelines import SCENE, insert
@@ -55,7 +57,7 @@ def run(folder: Path, scenario: Scenario, custom_files: Files | None = None) -> 
 
 
 async def create_project(catalog: Catalog, name: str) -> None:
-    record = await catalog.create(name, SCENE, "ann")
+    record = await catalog.create(ProjectSettings(name), SCENE, "ann")
     async with catalog.hold(record.id) as project:
         await project.mutate(Mutation("ann", Edit((insert("note", "a"),))))
         await project.snapshot()
@@ -63,7 +65,7 @@ async def create_project(catalog: Catalog, name: str) -> None:
 
 async def assert_intact(catalog: Catalog, snapshot_stores: SnapshotStores, name: str) -> None:
     """Check that a project has its row and its snapshot, and accepts another row."""
-    record = catalog.projects.by_name(name)
+    record = catalog.projects.by_name("default", name)
     assert record is not None and record.state == "ready"
     async with catalog.hold(record.id) as project:
         assert await project.read(lambda reader: reader.execute("SELECT count(*) FROM note").fetchone()) == (1,)
@@ -77,12 +79,12 @@ async def assert_intact(catalog: Catalog, snapshot_stores: SnapshotStores, name:
 async def check_after_restart(catalog: Catalog, snapshot_stores: SnapshotStores) -> bool:
     """Whether Rome still exists. Checks that it is intact, or gone with its name free; Bern must be intact."""
     await assert_intact(catalog, snapshot_stores, "Bern")
-    there = any(record.name == "Rome" for record in catalog.projects.ready())
+    there = any(record.name == "Rome" for record in ready_projects(catalog))
     if there:
         await assert_intact(catalog, snapshot_stores, "Rome")
         return True
     await create_project(catalog, "Rome")
-    assert len(list(catalog.projects.ready())) == 2
+    assert len(ready_projects(catalog)) == 2
     return False
 
 
@@ -107,7 +109,7 @@ def deleting(steps: Steps, at: int) -> Scenario:
     """Counting starts once the catalog is open."""
 
     async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
-        rome = catalog.projects.by_name("Rome")
+        rome = catalog.projects.by_name("default", "Rome")
         assert rome is not None
         async with catalog.hold(rome.id):
             pass  # The project is open and idle.
@@ -183,12 +185,12 @@ def test_a_creation_on_a_full_disk_does_not_block_the_name(before: Path, tmp_pat
             steps.count = 0  # noqa: B023
             steps.at = step  # noqa: B023
             try:
-                await catalog.create("Oslo", SCENE, "ann")
+                await catalog.create(ProjectSettings("Oslo"), SCENE, "ann")
             except (ShareliteError, OSError):
                 steps.recover()  # noqa: B023
                 with suppress(AlreadyExists):  # the creation was complete
                     await create_project(catalog, "Oslo")
-            assert catalog.projects.by_name("Oslo") is not None
+            assert catalog.projects.by_name("default", "Oslo") is not None
 
         run(data, scenario, FaultyFiles(steps))
         hit = steps.hit

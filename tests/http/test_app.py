@@ -381,7 +381,7 @@ def test_local_host_names_are_accepted(site: ServerThread, host: str) -> None:  
 async def by_cookie(token: str | None, connection: HTTPConnection) -> Identity | None:
     """An application's own authentication."""
     user = connection.cookies.get("user")
-    return Identity(user, (("*", "editor"),)) if user else None
+    return Identity(user, {"default": "editor"}) if user else None
 
 
 def test_a_custom_authenticator_replaces_tokens(tmp_path: Path) -> None:  # P15
@@ -610,7 +610,7 @@ def test_access_lost_during_the_handshake_ends_the_connection(tmp_path: Path) ->
 
         async def withdrawn_meanwhile(opened: Any) -> None:
             await upgrade(opened)
-            backend.sockets.update_rights(await backend.catalog.set_public(project, False, "root"))
+            backend.sockets.update_rights(await backend.catalog.update(project, "root", public=False))
 
         backend.catalog.upgrade_contract = withdrawn_meanwhile
         with connect(server.address(project), compression=None) as socket:

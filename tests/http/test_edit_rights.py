@@ -25,7 +25,7 @@ EDITS: dict[str, list[str]] = {**KNOWN["edits"], "rita": []}
 
 async def authenticate(token: str | None, connection: object) -> Identity | None:
     if token in ("boss", "ed"):
-        return Identity(token, (("*", "owner" if token == "boss" else "editor"),))
+        return Identity(token, {"default": "owner" if token == "boss" else "editor"})
     return Identity(token, (), None, (("plan*", tuple(EDITS[token])),)) if token in EDITS else None
 
 

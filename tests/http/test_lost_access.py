@@ -15,7 +15,7 @@ from sharelite.access.auth import Identity
 from sharelite.config import Limits
 from tests.support.server_thread import ServerThread
 
-USERS = {"ann": Identity("ann", (("*", "owner"),)), "eve": Identity("eve", (("team-*", "owner"),))}
+USERS = {"ann": Identity("ann", admin=True), "eve": Identity("eve", (("team-*", "owner"),))}
 
 
 async def login(token: str | None, connection: Any) -> Identity | None:

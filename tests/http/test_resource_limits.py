@@ -236,7 +236,7 @@ def _reserves(reservation: Reservation, size: int) -> bool:
 
 def test_a_client_has_a_limited_number_of_open_requests(tmp_path: Path) -> None:  # W9
     async def login(token: str | None, connection: Any) -> Identity:
-        return Identity(str(token), (("*", "owner"),))
+        return Identity(str(token), admin=True)
 
     with ServerThread(tmp_path, token="eve", authenticate=login, limits=Limits(open_requests=2)) as server:
         address = f"/v1/projects/{server.project()}"

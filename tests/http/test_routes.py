@@ -120,7 +120,7 @@ def test_the_project_list_can_be_filtered_by_name(server: ServerThread) -> None:
     for name in ("Looked for in Z\u00fcrich", "Looked for in Zu\u0308rich", "looked for in Z\u00dcRICH"):  # L11
         found = server.http.get("/v1/projects", params={"name": name}).json()["projects"]
         assert [each["id"] for each in found] == [id], name
-    assert server.http.get("/v1/projects", params={"name": "Looked for"}).json() == {"projects": []}
+    assert server.http.get("/v1/projects", params={"name": "Looked for"}).json() == {"projects": [], "next": None}
 
 
 def test_clients_of_a_deleted_project_are_notified(server: ServerThread, project: str) -> None:  # W6
@@ -279,7 +279,7 @@ def test_unknown_paths_and_methods_get_the_usual_error_body(server: ServerThread
     assert (error(rejected), rejected.headers["allow"]) == ((405, "method_not_allowed"), "GET, HEAD, POST")
 
 
-BODIES = [b"", b"{", b"[]", b'{"name":1}', b'{"contract":{}}', b'{"name":"x","contract":{},"more":1}']
+BODIES = [b"", b"{", b"[]", b'{"name":1}', b'{"meta":[]}', b'{"name":"x","contract":{},"more":1}']
 
 
 @pytest.mark.parametrize("body", BODIES)

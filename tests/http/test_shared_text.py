@@ -65,7 +65,7 @@ def wait_for(plan: HttpProject, value: str, column: str = "body") -> None:
 async def authenticate(token: str | None, connection: object) -> Identity | None:
     """Other tokens than `boss` name the edit right of a reader."""
     if token == "boss":
-        return Identity(token, (("*", "owner"),))
+        return Identity(token, admin=True)
     return Identity("guest", (), None, (("*", (str(token),)),))
 
 

@@ -44,7 +44,7 @@ MISSING = "nginx is not installed: python scripts/install.py --for-tests install
 
 
 async def login(token: str | None, connection: Any) -> Identity | None:
-    return Identity(token, (("*", "owner"),)) if token == "ann" else None
+    return Identity(token, admin=True) if token == "ann" else None
 
 
 @contextmanager

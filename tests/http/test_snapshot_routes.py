@@ -29,7 +29,7 @@ from tests.support.waiting import wait_for
 async def login(token: str | None, connection: Any) -> Identity | None:
     if token == "leaving":
         return Identity(token, (("*", "reader"),), time.time() + 10)
-    return Identity(token, (("*", "owner"),)) if token == "ann" else None
+    return Identity(token, admin=True) if token == "ann" else None
 
 
 @pytest.fixture(scope="module")

@@ -274,7 +274,7 @@ def test_an_error_during_streaming_is_the_last_line(sql: Sql) -> None:
 
 def test_readers_read_and_editors_write(tmp_path: Path) -> None:  # P3
     async def by_name(token: str | None, connection: HTTPConnection) -> Identity | None:
-        return Identity(str(token), (("*", "reader" if token == "rita" else "owner"),))
+        return Identity(str(token), {"default": "reader" if token == "rita" else "owner"})
 
     with ServerThread(tmp_path / "data", create_app(tmp_path / "data", authenticate=by_name), token="olga") as server:
         sql = Sql(server)

@@ -98,7 +98,7 @@ def containers(tmp_path: Path) -> Iterator[Containers]:
 
 
 def owner_token(folder: Path) -> str:
-    return run("sharelite", "token", "--key", folder / "keys.json", "--create", "--user=ada", "--role=owner").strip()
+    return run("sharelite", "token", "--key", folder / "keys.json", "--create", "--user=ada", "--admin").strip()
 
 
 def check_servers(containers: Containers, hosts: Sequence[str], token: str) -> None:

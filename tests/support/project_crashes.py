@@ -29,6 +29,7 @@ from typing import Any, NamedTuple
 import apsw
 
 from sharelite.catalog.catalog import Catalog
+from sharelite.catalog.catalog_records import ProjectSettings
 from sharelite.common.errors import ShareliteError
 from sharelite.common.model import Base
 from sharelite.replication.single_server import SingleServer
@@ -137,7 +138,7 @@ class Inputs(NamedTuple):
     file: Path
 
     async def create(self, catalog: Catalog, project: str = PROJECT) -> None:
-        await catalog.create_from_import(project, "Rome", self.contract, self.base, self.file, "ann", False)
+        await catalog.create_from_import(project, ProjectSettings("Rome"), self.contract, self.base, self.file, "ann")
 
     async def delete(self, catalog: Catalog) -> None:
         await catalog.delete(PROJECT, "ann")
@@ -174,12 +175,12 @@ def check_after_restart(inputs: Inputs) -> int:
     """The state after a restart: the complete project (0), or no trace of it and its name free (1)."""
 
     async def scenario(catalog: Catalog) -> int:
-        known = catalog.projects.by_name("Rome")
+        known = catalog.projects.by_name("default", "Rome")
         if known is None:
             folder = inputs.data / "projects"
             assert not folder.exists() or not list(folder.iterdir()), "the project left files or records behind"
             await inputs.create(catalog, secrets.token_hex(16))
-            known = catalog.projects.by_name("Rome")
+            known = catalog.projects.by_name("default", "Rome")
             left = 1
             assert known is not None
         else:

@@ -14,20 +14,24 @@ from starlette.types import Receive, Scope, Send
 
 from ...access.auth import ANONYMOUS_IDENTITY, Identity
 from ...common.errors import Forbidden
+from ...common.names import DEFAULT_WORKSPACE
 from ...service.catalog_access import CatalogAccess
 from ...service.download_access import DownloadAccess
 from ...service.feed_access import FeedAccess
 from ...service.history_access import HistoryAccess
 from ...service.operator_access import OperatorAccess
-from ...service.permissions import ProjectAction, ServerAction, require_action
+from ...service.permissions import Action, ProjectAction, ServerAction, WorkspaceAction, require_action
 from ...service.project_access import ProjectAccess
+from ...service.sharing_access import SharingAccess
 from ...service.sql_access import SqlAccess
+from ...service.workspace_access import WorkspaceAccess
 from .backend import Backend, backend
 from .error_responses import denial
 from .request_body import BinaryBody, JsonBody, query, read_json
 from .responses import json_response
 
 PROJECT = "/v1/projects/{project}"
+WORKSPACE = "/v1/workspaces/{workspace}"
 Handler = TypeVar("Handler", bound=Callable[..., Awaitable[Any]])
 
 
@@ -62,6 +66,15 @@ class RouteCall:
         self.location = self.root + path
 
 
+class WorkspaceCall(RouteCall):
+    """A request for the workspace in its URL, or for the default one."""
+
+    def __init__(self, server: Backend, request: Request, identity: Identity) -> None:
+        super().__init__(server, request, identity)
+        name = request.path_params.get("workspace", DEFAULT_WORKSPACE)
+        self.workspace = WorkspaceAccess(server.services, identity, name)
+
+
 class ProjectCall(RouteCall):
     """A request for the project in its URL."""
 
@@ -82,6 +95,10 @@ class ProjectCall(RouteCall):
         return HistoryAccess(self.project)
 
     @property
+    def sharing(self) -> SharingAccess:
+        return SharingAccess(self.project)
+
+    @property
     def downloads(self) -> DownloadAccess:
         return DownloadAccess(self.project)
 
@@ -92,16 +109,14 @@ class ApiRoute(Route):
     `action` is checked before the body is read; the service layer checks again when it does the work. The types come
     from the signature of the handler:
 
-        call      a `ProjectCall` for a `ProjectAction`, otherwise a `RouteCall`
+        call      a `ProjectCall` for a `ProjectAction`, a `WorkspaceCall` for a `WorkspaceAction`, else a `RouteCall`
         query     a Struct
         body      a type that JSON is decoded into, with a default if it may be empty; or `JsonBody`, `BinaryBody`
         result    None, a value that is sent as JSON, or `Annotated[Response, ...]` with the type of its JSON, if it can
                   be JSON, and its other media types
     """
 
-    def __init__(
-        self, method: str, path: str, action: ProjectAction | ServerAction, handler: Callable[..., Awaitable[Any]]
-    ) -> None:
+    def __init__(self, method: str, path: str, action: Action, handler: Callable[..., Awaitable[Any]]) -> None:
         super().__init__(path, handler, methods=[method])
         self.app = self._serve  # without Starlette's exception handling: `RequestGuard` handles all errors
         self.method = method
@@ -139,6 +154,9 @@ class ApiRoute(Route):
             if isinstance(self.action, ServerAction):
                 require_action(identity, self.action)
                 call = RouteCall(server, request, identity)
+            elif isinstance(self.action, WorkspaceAction):
+                call = WorkspaceCall(server, request, identity)
+                call.workspace.require(self.action)
             else:
                 call = ProjectCall(server, request, signed or await server.project(request, identity, self.action))
             response = await self._respond(call)
@@ -171,24 +189,24 @@ class ApiRoute(Route):
 class RouteList(list[ApiRoute]):
     """The routes of a module. `@routes.get(path, action)` adds a handler; see `ApiRoute`."""
 
-    def _add(self, method: str, path: str, action: ProjectAction | ServerAction) -> Callable[[Handler], Handler]:
+    def _add(self, method: str, path: str, action: Action) -> Callable[[Handler], Handler]:
         def register(handler: Handler) -> Handler:
             self.append(ApiRoute(method, path, action, handler))
             return handler
 
         return register
 
-    def get(self, path: str, action: ProjectAction | ServerAction) -> Callable[[Handler], Handler]:
+    def get(self, path: str, action: Action) -> Callable[[Handler], Handler]:
         return self._add("GET", path, action)
 
-    def post(self, path: str, action: ProjectAction | ServerAction) -> Callable[[Handler], Handler]:
+    def post(self, path: str, action: Action) -> Callable[[Handler], Handler]:
         return self._add("POST", path, action)
 
-    def put(self, path: str, action: ProjectAction | ServerAction) -> Callable[[Handler], Handler]:
+    def put(self, path: str, action: Action) -> Callable[[Handler], Handler]:
         return self._add("PUT", path, action)
 
-    def patch(self, path: str, action: ProjectAction | ServerAction) -> Callable[[Handler], Handler]:
+    def patch(self, path: str, action: Action) -> Callable[[Handler], Handler]:
         return self._add("PATCH", path, action)
 
-    def delete(self, path: str, action: ProjectAction | ServerAction) -> Callable[[Handler], Handler]:
+    def delete(self, path: str, action: Action) -> Callable[[Handler], Handler]:
         return self._add("DELETE", path, action)

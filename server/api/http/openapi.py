@@ -16,6 +16,7 @@ from msgspec import Struct
 from starlette.routing import BaseRoute
 
 from ... import __version__
+from ...common.names import WORKSPACE_NAME
 from .api_route import ApiRoute
 from .error_responses import STATUS, ErrorDetails
 from .request_body import BinaryBody
@@ -32,8 +33,10 @@ PARAMETERS: Mapping[str, JSON] = {
     "project": {
         "type": "string",
         "pattern": "^([0-9a-f]{32}|name:.+)$",
-        "description": "its id, or `name:` and its name",
+        "description": "its id, or `name:` and its name in the workspace `default`",
     },
+    "user": {"type": "string", "minLength": 1, "description": "the `sub` of their token"},
+    "workspace": {"type": "string", "pattern": f"^{WORKSPACE_NAME}$"},
 }
 
 
@@ -47,7 +50,7 @@ def document(routes: Iterable[BaseRoute]) -> JSON:
     paths: dict[str, JSON] = {}
     for route in routes:
         if isinstance(route, ApiRoute):
-            paths.setdefault(route.path, {})[route.method.lower()] = _operation(route, schemas)
+            paths.setdefault(route.path_format, {})[route.method.lower()] = _operation(route, schemas)
     codes: dict[int, list[str]] = {}
     for code, status in STATUS.items():
         codes.setdefault(status, []).append(code)
@@ -76,7 +79,7 @@ def _operation(route: ApiRoute, schemas: JSON) -> JSON:
     summary, _, more = (inspect.getdoc(route.handler) or "").partition("\n\n")
     parameters: list[JSON] = [
         {"name": name, "in": "path", "required": True, "schema": PARAMETERS.get(name, ID)}
-        for name in re.findall(r"{(\w+)}", route.path)
+        for name in re.findall(r"{(\w+)}", route.path_format)
     ]
     if route.query is not None:
         fields = msgspec.json.schema(route.query)["$defs"][route.query.__name__]

@@ -22,6 +22,7 @@ NonNegative = Annotated[int, Meta(ge=0, lt=SAFE_INTEGER)]
 Version = Annotated[int, Meta(ge=1, lt=SAFE_INTEGER)]
 #: The id of a client and its counter: 1, 2, 3 ...
 MutationId = tuple[Annotated[str, Meta(pattern="^[0-9a-f]{32}$")], Version]
+PageSize = Annotated[int, Meta(ge=1, le=200)]
 Tag = Annotated[str, Meta(max_length=256)]
 #: Minimum transfer rate in bytes per second, after an initial grace period.
 MIN_BYTES_PER_SECOND = 100 * 1024

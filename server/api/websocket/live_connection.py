@@ -100,14 +100,14 @@ class LiveConnection:
             self.task.cancel()
 
     def update_rights(self) -> None:
-        """Update the user's rights after the project was renamed or its visibility changed."""
+        """Update the user's rights. The caller wakes the other clients, which may see a change of presence."""
         assert self._access is not None
         try:
             self.session.set_rights(*self._access.require(ProjectAction.FOLLOW))
         except ShareliteError as problem:
             self.session.goodbye(problem)
         self._reserve_client_id()
-        self._wake_all()
+        self.wake()
 
     def _reserve_client_id(self) -> None:
         """Apply the session's current rights to the reservation of its client id."""

@@ -72,24 +72,33 @@ class SqlSockets:
     def __init__(self, services: Services, settings: Settings) -> None:
         self.services = services
         self.settings = settings
-        self._open: set[SqlConnection] = set()
+        #: By project.
+        self._open: dict[str, set[SqlConnection]] = {}
         #: The number of connections of each client, see `rate_limit_key`.
         self._clients: dict[str, int] = {}
 
     async def serve(self, websocket: WebSocket) -> None:
         """Handle one websocket from handshake to close."""
         await websocket.accept()
-        sql_socket = SqlConnection(self, websocket, websocket.path_params["project"])
-        self._open.add(sql_socket)
+        project = websocket.path_params["project"]
+        sql_socket = SqlConnection(self, websocket, project)
+        self._open.setdefault(project, set()).add(sql_socket)
         try:
             await sql_socket.run()
         finally:
-            self._open.discard(sql_socket)
+            self._open[project].discard(sql_socket)
+            if not self._open[project]:
+                del self._open[project]
 
     def disconnect(self, project: str, problem: ShareliteError) -> None:
         """Disconnect all clients of a project that was deleted or cannot be served."""
-        for sql_socket in self._open:
-            sql_socket.disconnect(project, problem)
+        for sql_socket in self._open.get(project, ()):
+            sql_socket.disconnect(problem)
+
+    def update_rights(self, project: str) -> None:
+        """Disconnect the clients of a project that have lost access."""
+        for sql_socket in self._open.get(project, ()):
+            sql_socket.update_rights()
 
     def enter(self, client: str) -> None:
         """Count a connection. Raises RateLimited if the client has too many."""
@@ -104,7 +113,8 @@ class SqlSockets:
 
     async def stop(self) -> None:
         """Roll back open transactions and close all connections."""
-        await asyncio.gather(*[sql_socket.leave() for sql_socket in list(self._open)], return_exceptions=True)
+        leaving = [sql_socket.leave() for sql_sockets in self._open.values() for sql_socket in sql_sockets]
+        await asyncio.gather(*leaving, return_exceptions=True)
 
 
 class SqlConnection:
@@ -146,9 +156,16 @@ class SqlConnection:
             await self._session.abort(SHUTTING_DOWN)
         await self._close(1012, "restart")
 
-    def disconnect(self, project: str, problem: ShareliteError) -> None:
+    def update_rights(self) -> None:
+        try:
+            if self._session is not None:
+                self._session.check()
+        except ShareliteError as problem:
+            self.disconnect(problem)
+
+    def disconnect(self, problem: ShareliteError) -> None:
         """Send a goodbye message after the current response."""
-        if self._session is not None and self._id == project:
+        if self._session is not None:
             self._disconnect_reason = problem
             with suppress(asyncio.QueueFull):  # the queue has messages, so the worker wakes anyway
                 self._messages.put_nowait((None, 0))
@@ -219,7 +236,7 @@ class SqlConnection:
         version, epoch = await session.open()
         limits = {"idle": WRITING.idle, "total": WRITING.total, "message": self._sql_sockets.settings.limits.frame}
         await self._send_message(
-            "welcome", protocol=1, project=self._id, name=access.record.name,
+            "welcome", protocol=1, project=self._id, workspace=access.record.workspace, name=access.record.name,
             version=version, epoch=epoch, user=identity.user, role=role, limits=limits,
         )  # fmt: skip
         return session

@@ -20,7 +20,6 @@ from .presence_relay import PresenceRelay
 from .project_room import ForeignClient, ProjectRoom
 
 if TYPE_CHECKING:
-    from ...catalog.catalog_records import ProjectRecord
     from ...project.project import Project
 
 logger = logging.getLogger(__name__)
@@ -94,11 +93,12 @@ class WebSockets:
             del self._clients[client]
         self._close_if_empty(room)
 
-    def update_rights(self, record: ProjectRecord) -> None:
-        """Update the rights of connected clients after a project was renamed or its visibility changed."""
-        room = self._rooms.get(record.id)
-        for connection in list(room.connections) if room else ():
-            connection.update_rights()
+    def update_rights(self, project: str) -> None:
+        """Update the rights of connected clients after a change of members, links or `public`."""
+        if (room := self._rooms.get(project)) is not None:
+            for connection in list(room.connections):
+                connection.update_rights()
+            room.wake()
 
     def disconnect(self, project: str, problem: ShareliteError) -> None:
         """Disconnect all clients of a project that was deleted or cannot be served."""

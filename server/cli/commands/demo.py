@@ -20,8 +20,10 @@ from rich.progress import MofNCompleteColumn
 from ...api.http.routes.static_pages import STATIC, ClientNotBuilt
 from ...app import Sharelite, create_app
 from ...catalog.catalog import Catalog
+from ...catalog.catalog_records import ProjectSettings
 from ...common import logs
 from ...common.model import Edit, Mutation, Operation
+from ...common.names import DEFAULT_WORKSPACE
 from ...platforms import system
 from ...schema.contract import Contract
 from ...schema.contract_files import SUFFIX, read
@@ -90,7 +92,8 @@ async def _serve(app: Sharelite, listener: socket.socket, ready: Callable[[], No
 async def create_demo_project(catalog: Catalog, operations: Sequence[Operation]) -> str:
     """Create the demo project, or complete one that an interrupted run left. Returns its id. Raises CommandFailed."""
     await catalog.contracts.put(CONTRACT, packaged_contract().document, BY)
-    record = catalog.projects.by_name(PROJECT) or await catalog.create(PROJECT, CONTRACT, BY)
+    record = catalog.projects.by_name(DEFAULT_WORKSPACE, PROJECT)
+    record = record or await catalog.create(ProjectSettings(PROJECT), CONTRACT, BY)
     async with catalog.hold(record.id) as project:
         for batch in batches_to_load(operations, project.version):
             outcome = await project.mutate(Mutation(BY, Edit(batch), tag="load"))

@@ -15,7 +15,7 @@ import click
 from ...api.http.backend import Backend
 from ...api.http.routes.static_pages import STATIC
 from ...app import create_app
-from ...common.errors import Damaged, NotFound
+from ...common.errors import Damaged
 from ...storage.files import Files
 from ...storage.snapshots.chunk_store import ChunkStore
 from ...storage.snapshots.manifest import CHUNK, Snapshot, describe
@@ -85,18 +85,15 @@ async def _from_data(data: Path, project: str, folder: Path) -> None:
     async with app.running():
         backend: Backend = app.state.backend
         catalog = backend.catalog
-        projects = catalog.projects
-        record = next((each for each in projects.ready() if each.id == project), None) or projects.by_name(project)
-        if record is None:
-            raise NotFound("project", project)
+        record = catalog.projects.resolve(project)
         async with catalog.hold(record.id) as opened:
             snapshot = await opened.snapshot()
             try:
-                _write_snapshot(folder, record.name, snapshot, catalog.snapshot_stores.chunks)
+                _write_snapshot(folder, record.label, snapshot, catalog.snapshot_stores.chunks)
             except Damaged as problem:  # the next snapshot rebuilds the damaged chunk
                 snapshots = catalog.snapshot_stores.of(record.id)
                 snapshots.report_damage(problem)
-                _write_snapshot(folder, record.name, await opened.snapshot(), catalog.snapshot_stores.chunks)
+                _write_snapshot(folder, record.label, await opened.snapshot(), catalog.snapshot_stores.chunks)
                 snapshots.retire_damaged(snapshot, problem)
 
 

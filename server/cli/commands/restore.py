@@ -130,12 +130,12 @@ async def _restore_project(
         if backend.services.backup is not None:
             restores = backend.services.backup.restores
             restores.restore_files = restore_files
-            record = backend.catalog.projects.by_name(project) or backend.catalog.projects.get(project)
+            record = backend.catalog.projects.resolve(project)
             done = await restores.restore_in_place(record, point)
         else:
             restores = RestoreService(backend.catalog, data, restore_files, _skip_upload, lambda project: None)
             record, done = await restores.restore_as_new(project, point, name, "restore")
-        return RestoreOutcome(record.id, record.name, done.version, unreadable=done.unreadable)
+        return RestoreOutcome(record.id, record.label, done.version, unreadable=done.unreadable)
 
 
 async def _skip_upload(project: str) -> None:
@@ -148,7 +148,7 @@ def _restore_files(address: str, request: RestoreRequest, progress: Progress) ->
     done = Restorer(backup, Files(), project, progress).restore(
         request.point, Path(request.folder), request.id, request.epoch
     )
-    return RestoredFiles(project.name, project.contract, project.public, done)
+    return RestoredFiles(project, done)
 
 
 def _print_report(data: Path, done: list[RestoreOutcome]) -> None:

@@ -82,9 +82,9 @@ def start_service(context: click.Context, option: click.Parameter, log: Path | N
 )
 @click.option("--name", "names", multiple=True, help="Accept only requests for this host name; repeatable.")
 @click.option(
-    "--public",
-    multiple=True,
-    help="Let anyone read these projects: a name, a pattern like 'demo-*' or an id; repeatable.",
+    "--personal-workspaces",
+    is_flag=True,
+    help="Give every user with a valid token a workspace of their own, in which they can create projects.",
 )
 @click.option(
     "--cluster",
@@ -157,7 +157,7 @@ def serve(
     keys: Path | None,
     origins: tuple[str, ...],
     names: tuple[str, ...],
-    public: tuple[str, ...],
+    personal_workspaces: bool,
     config: Path | None,
     backup: str | None,
     backup_days: float,
@@ -198,7 +198,7 @@ def serve(
         keys=keys,
         origins=origins,
         hosts=names or None,
-        public=public,
+        personal_workspaces=personal_workspaces,
         limits=limits,
         cluster=cluster,
         backup=backup,

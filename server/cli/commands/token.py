@@ -7,13 +7,15 @@ import json
 import os
 import re
 import secrets
+from collections.abc import Sequence
 from pathlib import Path
 from typing import get_args
 
 import click
 
-from ...access.auth import Role, is_valid_edit_right
-from ...access.tokens import issue, load_keys
+from ...access.auth import WorkspaceRole, is_valid_edit_right, is_valid_user
+from ...access.tokens import Grants, issue, load_keys
+from ...common.names import is_project_id, is_workspace_name
 
 UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 
@@ -38,15 +40,16 @@ class Duration(click.ParamType[int]):
 )
 @click.option("--kid", help="The key that signs the token. Required if the file has several.")
 @click.option("--create", is_flag=True, help="Create the key file with a new secret if it does not exist.")
-@click.option("--user", required=True, help="The user name in the token.")
+@click.option("--user", required=True, help="The id of the user.")
+@click.option("--name", help="The name that other users see.")
+@click.option("--admin", is_flag=True, help="Make the user an operator, who can do everything in all workspaces.")
+@click.option("--workspace", "workspaces", multiple=True, help="Grant the role in this workspace; repeatable.")
+@click.option("--project", "projects", multiple=True, help="Grant the role in the project with this id; repeatable.")
 @click.option(
-    "--project",
-    "projects",
-    multiple=True,
-    default=("*",),
-    help="The projects it is valid for: an id, a name or a pattern like 'team-*'.",
+    "--role",
+    type=click.Choice(get_args(WorkspaceRole)),
+    help="A member of a workspace can only create projects. [default: editor, or reader with --edits]",
 )
-@click.option("--role", type=click.Choice(get_args(Role)), help="[default: editor, or reader with --edits]")
 @click.option("--edits", multiple=True, help="What a reader may edit: a table, a property or their own rows.")
 @click.option("--expires", default="8h", type=Duration(), show_default=True, help="How long it is valid: 30m, 8h, 7d.")
 def token(
@@ -54,8 +57,11 @@ def token(
     kid: str | None,
     create: bool,
     user: str,
+    name: str | None,
+    admin: bool,
+    workspaces: tuple[str, ...],
     projects: tuple[str, ...],
-    role: Role | None,
+    role: WorkspaceRole | None,
     edits: tuple[str, ...],
     expires: int,
 ) -> None:
@@ -63,11 +69,12 @@ def token(
 
     \b
     Examples:
-      sharelite token --key keys.json --create --user ada --role owner
-      sharelite token --key keys.json --user bob --project 'team-*' --expires 30m
-      sharelite token --key keys.json --user eva --project plan --edits wall.status --edits comment@author
+      sharelite token --key keys.json --create --user ada --admin
+      sharelite token --key keys.json --user bob --name 'Bob Li' --workspace acme --expires 30m
+      sharelite token --key keys.json --user eva --project $PLAN --edits wall.status --edits comment@author
 
     \b
+    Without --admin, --workspace and --project, the token opens the projects of which the user is a member.
     In the last example, Eva can read the plan, change the status of walls, and create, change and delete
     comments whose property `author` is her user name.
 
@@ -78,6 +85,8 @@ def token(
                 {"kid": "ci", "alg": "EdDSA", "public": "-----BEGIN PUBLIC KEY-----..."},
                 {"alg": "RS256", "jwks": "https://login.example/.well-known/jwks.json"}]}
     To sign tokens with an EdDSA key, give "private" instead of "public". audience and issuer are optional.
+    A key set (jwks) can have a "prefix" for its users, which several key sets need, and "admin": true if
+    its tokens may name operators.
     """
     if create and not path.exists():
         secret = base64.urlsafe_b64encode(secrets.token_bytes(32)).decode()
@@ -85,14 +94,36 @@ def token(
             json.dump({"keys": [{"kid": secrets.token_hex(4), "alg": "HS256", "secret": secret}]}, file, indent=2)
             file.write("\n")
         click.echo(f"created {path} with a new secret", err=True)
-    keys = {name: key for name, key in load_keys(path).keys.items() if key.signing is not None}
+    keys = {id: key for id, key in load_keys(path).keys.items() if key.signing is not None}
     if kid is None and len(keys) == 1:
         kid = next(iter(keys))
     if kid not in keys:
         raise click.UsageError(f"--kid: choose one of {', '.join(keys) or 'none: no key in this file can sign tokens'}")
-    if edits and role not in (None, "reader"):
-        raise click.UsageError(f"--edits applies to readers only; the role {role} can edit everything")
+    if not is_valid_user(user):
+        raise click.UsageError(f"--user: {user!r} is empty, too long or reserved; choose another id")
+    click.echo(issue(keys[kid], kid, user, _grants(admin, workspaces, projects, role, edits), expires, name))
+
+
+def _grants(
+    admin: bool, workspaces: Sequence[str], projects: Sequence[str], role: WorkspaceRole | None, edits: Sequence[str]
+) -> Grants:
+    if invalid := next((each for each in workspaces if not is_workspace_name(each)), None):
+        raise click.UsageError(f"--workspace: expected 1 to 64 lowercase letters, digits, - and _, got {invalid!r}")
+    if invalid := next((each for each in projects if not is_project_id(each)), None):
+        raise click.UsageError(f"--project: expected an id, got {invalid!r}; `sharelite projects list` shows the ids")
     if invalid := next((edit for edit in edits if not is_valid_edit_right(edit)), None):
         raise click.UsageError(f"--edits: expected a form like wall, wall.status or comment@author, got {invalid!r}")
-    granted: Role = role or ("reader" if edits else "editor")
-    click.echo(issue(keys[kid], kid, user, {project: granted for project in projects}, expires, edits))
+    if edits and role not in (None, "reader"):
+        raise click.UsageError(f"--edits applies to readers only, not to the role {role}")
+    if edits and not projects:
+        raise click.UsageError("--edits needs a --project")
+    if role is not None and not (workspaces or projects):
+        raise click.UsageError("--role needs a --workspace or a --project; for access to everything, use --admin")
+    granted = role or ("reader" if edits else "editor")
+    grants = Grants(dict.fromkeys(workspaces, granted), admin=admin)
+    if projects:
+        if granted == "member":
+            raise click.UsageError("--role member applies to workspaces only")
+        grants.projects = dict.fromkeys(projects, granted)
+        grants.edits = {project: list(edits) for project in projects if edits}
+    return grants

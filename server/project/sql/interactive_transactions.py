@@ -11,7 +11,7 @@ import asyncio
 import hashlib
 import secrets
 from collections import deque
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from typing import Any, TypeVar
 
@@ -32,6 +32,8 @@ from .project_sql import SEARCH_NEEDS_READ_ONLY, StatementRejected, uses_search_
 from .query_process import Function
 
 T = TypeVar("T")
+#: Whether the user of a transaction may still read or, with the argument True, write.
+IsAllowed = Callable[[bool], bool]
 
 #: Limits for HTTP: open transactions in total and per client, and ended ones that are remembered to report why.
 MAX_OPEN = 1000
@@ -48,7 +50,7 @@ class InteractiveTransaction:
     After it has ended, `ended` holds the reason, and every further statement raises it.
     """
 
-    def __init__(self, project: Project, user: str, mode: Mode) -> None:
+    def __init__(self, project: Project, user: str, mode: Mode, is_allowed: IsAllowed) -> None:
         self.id = secrets.token_hex(16)
         self.user = user
         self.project = project.id
@@ -71,14 +73,15 @@ class InteractiveTransaction:
         self.writing = False
         self._savepoints: list[str] = []
         self._timer: asyncio.TimerHandle | None = None
+        self._is_allowed = is_allowed
         project.holders.add(self)
         self._set_timeout()
 
     @classmethod
-    async def begin(cls, project: Project, user: str, mode: Mode) -> InteractiveTransaction:
+    async def begin(cls, project: Project, user: str, mode: Mode, is_allowed: IsAllowed) -> InteractiveTransaction:
         """Begin a transaction. Mode `immediate` leases the pipeline now, and can raise Unavailable. Cancelling the
         caller ends the transaction."""
-        transaction = cls(project, user, mode)
+        transaction = cls(project, user, mode, is_allowed)
         if mode == "immediate":
             try:
                 await transaction._begin_writing()
@@ -343,8 +346,16 @@ class InteractiveTransaction:
         expired = self._lease.expired(self._loop.time(), self._busy)
         if expired is None:
             self._set_timeout()
-            return
-        ending = self._loop.create_task(self._interrupt_until_ended(expired))
+        else:
+            self._end_soon(expired)
+
+    def update_rights(self) -> None:
+        """End the transaction if its user has lost the access that it needs."""
+        if self.ended is None and not self._is_allowed(self.writing):
+            self._end_soon(LeaseExpired("your access to the project has changed"))
+
+    def _end_soon(self, why: LeaseExpired) -> None:
+        ending = self._loop.create_task(self._interrupt_until_ended(why))
         ending.add_done_callback(lambda done: done.cancelled() or done.exception())
 
     def _interrupt(self, why: str) -> None:
@@ -363,14 +374,16 @@ class InteractiveTransactions:
         #: Ended transactions that are still remembered, to report why they ended.
         self._ended: deque[str] = deque()
 
-    async def begin(self, project: Project, user: str, mode: Mode, client: str | None) -> InteractiveTransaction:
+    async def begin(
+        self, project: Project, user: str, mode: Mode, is_allowed: IsAllowed, client: str | None
+    ) -> InteractiveTransaction:
         """Begin a transaction. `client`: whose limit it counts towards; None if it belongs to a websocket on another
         node. Raises RateLimited if too many are open."""
         self._prune()
         counted = [client for id, client in self._clients.items() if self._open[id].ended is None]
         if client is not None and (counted.count(client) >= MAX_PER_CLIENT or len(counted) >= MAX_OPEN):
             raise RateLimited("open transactions", 2.0)
-        transaction = await InteractiveTransaction.begin(project, user, mode)
+        transaction = await InteractiveTransaction.begin(project, user, mode, is_allowed)
         self._open[transaction.id] = transaction
         if client is not None:
             self._clients[transaction.id] = client
@@ -398,6 +411,13 @@ class InteractiveTransactions:
         while len(self._ended) > MAX_REMEMBERED:
             self._open.pop(gone := self._ended.popleft(), None)
             self._clients.pop(gone, None)
+
+
+def update_transaction_rights(project: Project) -> None:
+    """Call `update_rights` of all transactions of a project."""
+    for holder in list(project.holders):
+        if isinstance(holder, InteractiveTransaction):
+            holder.update_rights()
 
 
 @uncancelled

@@ -1,6 +1,7 @@
 """Signed URLs for snapshots of private projects. Anyone with the URL can read until it expires (SPEC I).
 
-A signature is `<expiry>.<hmac>` over the project, the file name and the expiry time, so it opens one snapshot only.
+A signature is `<expiry>.<hmac>` over the project, the file name and the expiry time, so it opens one snapshot only. If
+the access comes from a member or a link, `.<grant>` follows, which the HMAC covers too.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ import os
 import secrets
 from functools import lru_cache
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from ...common.errors import Damaged, ShareliteError
 from ..files import Files
@@ -26,7 +27,7 @@ LIFE_SECONDS = 600
 STEP_SECONDS = 300
 #: A URL outlives its token by at least this long, rounded up to the same step, so that a client has time to use it.
 TOKEN_GRACE_SECONDS = 60
-MAX_LENGTH = 80
+MAX_LENGTH = 128
 
 
 class SignatureInvalid(ShareliteError):
@@ -41,6 +42,13 @@ class SignatureInvalid(ShareliteError):
         return f"{self.why}; get a new one from /v1/projects/<id>/snapshot"
 
 
+class Signed(NamedTuple):
+    """What a valid signature says. `expires`: seconds since 1970. `grant` is empty if a token gave the access."""
+
+    expires: int
+    grant: str
+
+
 class Signer:
     """Signs and checks URLs with the node's key."""
 
@@ -52,31 +60,33 @@ class Signer:
         """Derive the key from the cluster's shared secret, so that all nodes have the same key."""
         return cls(hmac.digest(secret, b"sharelite snapshots", hashlib.sha256))
 
-    def sign(self, project: str, file: str, now: float, token_expires: float | None) -> str:
+    def sign(self, project: str, file: str, now: float, token_expires: float | None, grant: str = "") -> str:
         """Sign the URL of one snapshot, for a user whose token expires at this time (None: never)."""
         expiry = _round_up(now + LIFE_SECONDS, STEP_SECONDS)
         if token_expires is not None and token_expires < expiry:
             expiry = min(expiry, _round_up(token_expires + TOKEN_GRACE_SECONDS, TOKEN_GRACE_SECONDS))
-        return f"{expiry}.{self._mac(f'{project}/{file}', expiry)}"
+        return f"{expiry}.{self._mac(f'{project}/{file}/{grant}', expiry)}" + (f".{grant}" if grant else "")
 
-    def check(self, project: str, file: str, signature: str, now: float) -> int:
-        """Return the expiry time in seconds since 1970. Raises SignatureInvalid."""
-        expiry, _, mac = signature[:MAX_LENGTH].partition(".")
+    def check(self, project: str, file: str, signature: str, now: float) -> Signed:
+        """Raises SignatureInvalid."""
+        expiry, _, rest = signature[:MAX_LENGTH].partition(".")
+        mac, _, grant = rest.partition(".")
         known = expiry.isascii() and expiry.isdecimal() and len(expiry) <= 12
         # Always compare, in constant time, so that timing does not reveal what is wrong.
-        right = hmac.compare_digest(self._mac(f"{project}/{file}", int(expiry) if known else 0).encode(), mac.encode())
-        if not (right and known and len(signature) <= MAX_LENGTH):
+        expected = self._mac(f"{project}/{file}/{grant}", int(expiry) if known else 0)
+        right = hmac.compare_digest(expected.encode(), mac.encode())
+        if not (right and known and len(signature) <= MAX_LENGTH) or signature.endswith("."):
             raise SignatureInvalid("the signature of this URL is invalid")
         if int(expiry) <= now:
             raise SignatureInvalid("this URL has expired")
-        return int(expiry)
+        return Signed(int(expiry), grant)
 
     def describe(
-        self, snapshot: Snapshot, public: bool, now: float, token_expires: float | None, root: str = ""
+        self, snapshot: Snapshot, public: bool, now: float, token_expires: float | None, root: str = "", grant: str = ""
     ) -> dict[str, Any]:
         """Describe a snapshot with its URL, which is unsigned for public projects."""
         project = snapshot.manifest.project
-        query = "" if public else f"?s={self.sign(project, snapshot.file, now, token_expires)}"
+        query = "" if public else f"?s={self.sign(project, snapshot.file, now, token_expires, grant)}"
         return describe(snapshot, f"{root}/v1/snapshots/{project}/{snapshot.file}{query}")
 
     def _mac(self, subject: str, number: int) -> str:

@@ -21,7 +21,7 @@ from ...schema.contract_table import Table
 from ..history.version_diff import combine_changes
 from ..wire_format import encode_key
 
-FORBIDDEN = Rejection("forbidden", "this requires the role editor; your token grants reader")
+FORBIDDEN = Rejection("forbidden", "this requires the role editor; you have reader")
 TRIGGERS_REQUIRED = Rejection(
     "forbidden", "only owners can write without stored triggers; to import with them, use --triggers"
 )

@@ -122,6 +122,12 @@ class Changefeed:
             self._frames[cursor] = frame
         return frame
 
+    def commits_after(self, cursor: int) -> list[EncodedCommit] | None:
+        """The commits after a version, or None if some are only in the log."""
+        if cursor + 1 < self._oldest:
+            return None
+        return [self._tail[version] for version in range(cursor + 1, self.version + 1)]
+
     def subscribe(self, wake: Wake) -> Subscription:
         subscription = Subscription(self, wake)
         self._subscriptions.add(subscription)

@@ -23,10 +23,11 @@ from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey, generat
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
 from sharelite.access import tokens
-from sharelite.access.auth import Identity, matches
-from sharelite.access.tokens import Keyring, KeysInvalid, issue, load_keys
-from sharelite.common.errors import Unauthenticated
+from sharelite.access.auth import Identity
+from sharelite.access.tokens import Grants, Keyring, KeysInvalid, issue, load_keys
+from sharelite.common.errors import TokenTooLarge, Unauthenticated
 
+PLAN = "a0" * 16
 SECRET = b"0123456789abcdef0123456789abcdef"
 HS256 = {"kid": "main", "alg": "HS256", "secret": base64.urlsafe_b64encode(SECRET).decode()}
 
@@ -44,7 +45,7 @@ def identify(ring: Keyring, token: str) -> Identity:
 def signed(
     claims: Mapping[str, Any], headers: Mapping[str, Any] | None = None, key: Any = SECRET, alg: str = "HS256"
 ) -> str:
-    whole = {"sub": "ada", "exp": int(time.time()) + 600, "projects": {"*": "editor"}, **claims}
+    whole = {"sub": "ada", "exp": int(time.time()) + 600, **claims}
     kept = {name: value for name, value in whole.items() if value is not None}
     return jwt.encode(kept, key, algorithm=alg, headers={"kid": "main", **(headers or {})})
 
@@ -65,8 +66,8 @@ def jwks(key: RSAPrivateKey) -> dict[str, Any]:
 
 def test_a_token_issued_by_the_server_is_accepted(tmp_path: Path) -> None:  # P1
     ring = keyring(tmp_path)
-    ada = identify(ring, issue(ring.keys["main"], "main", "ada", {"team-*": "editor"}, 60))
-    assert (ada.user, ada.role("team-a"), ada.role("other")) == ("ada", "editor", None)
+    ada = identify(ring, issue(ring.keys["main"], "main", "ada", Grants({"team": "editor"}), 60, "Ada 李"))
+    assert (ada.user, ada.name, ada.workspaces, ada.admin) == ("ada", "Ada 李", {"team": "editor"}, False)
     assert ada.expires is not None and ada.expires > time.time()
 
 
@@ -75,8 +76,8 @@ def test_a_public_ed25519_key_verifies_tokens(tmp_path: Path) -> None:  # P1
     pem = private.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
     public = private.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
     signer = keyring(tmp_path, {"kid": "e", "alg": "EdDSA", "private": pem})
-    token = issue(signer.keys["e"], "e", "ada", {"p": "owner"}, 60)
-    assert identify(keyring(tmp_path, {"kid": "e", "alg": "EdDSA", "public": public}), token).role("p") == "owner"
+    token = issue(signer.keys["e"], "e", "ada", Grants(admin=True), 60)
+    assert identify(keyring(tmp_path, {"kid": "e", "alg": "EdDSA", "public": public}), token).admin
 
 
 def test_a_key_set_is_read_from_a_file_beside_the_key_file(tmp_path: Path, rsa: RSAPrivateKey) -> None:  # P1
@@ -160,9 +161,13 @@ def test_a_withdrawn_key_is_trusted_for_minutes_and_without_the_key_set_for_an_h
         ("a user that is a number", {"sub": 7}),
         ("a user with a line break", {"sub": "ada\nbob"}),
         ("the name of those without a token", {"sub": "anonymous"}),
-        ("no project", {"projects": None}),
-        ("an unknown role", {"projects": {"*": "root"}}),
-        ("a role that is a list", {"projects": {"*": ["owner"]}}),
+        ("the user of a link", {"sub": "visitor:1"}),
+        ("an unknown role", {"projects": {PLAN: "root"}}),
+        ("a role that is a list", {"projects": {PLAN: ["owner"]}}),
+        ("a pattern of projects", {"projects": {"team-*": "owner"}}),
+        ("a pattern of workspaces", {"workspaces": {"*": "owner"}}),
+        ("a member of a project", {"projects": {PLAN: "member"}}),
+        ("admin as a text", {"admin": "false"}),
         ("exp beyond all numbers", {"exp": float("inf")}),
     ],
 )
@@ -175,8 +180,8 @@ def forged(rsa: RSAPrivateKey) -> dict[str, str]:
     good = signed({})
     exp = int(time.time()) + 600
     public = rsa.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
-    claims = json.dumps({"sub": "ada", "exp": exp, "projects": {"*": "owner"}})
-    twins = f'{{"sub":"ada","sub":"root","exp":{exp},"projects":{{"*":"owner"}}}}'
+    claims = json.dumps({"sub": "ada", "exp": exp, "admin": True})
+    twins = f'{{"sub":"ada","sub":"root","exp":{exp},"admin":true}}'
     head = '{"alg":"HS256","kid":"main"}'
     return {
         "alg none": raw('{"alg":"none","kid":"main"}', claims),
@@ -194,8 +199,6 @@ def forged(rsa: RSAPrivateKey) -> dict[str, str]:
         "critical extension": signed({}, {"crit": ["exp"]}),
         "a claim twice": jwt.api_jws.PyJWS().encode(twins.encode(), SECRET, headers={"kid": "main"}),
         "alg twice": raw('{"alg":"none","alg":"HS256","kid":"main"}', claims),
-        "1 MB": good + "A" * 1_000_000,
-        "1 MB of header": raw('{"kid":"' + "a" * 1_000_000 + '"}', claims),
         "deep header": raw("[" * 3000, claims),
         "not base64": "ä.ö.ü",
         "empty": "",
@@ -246,24 +249,25 @@ def test_an_audience_in_the_key_file_is_required(tmp_path: Path) -> None:  # P1
         identify(ring, signed({}))
 
 
-def test_a_token_can_name_one_project_and_role(tmp_path: Path) -> None:  # P2
-    ada = identify(keyring(tmp_path), signed({"projects": None, "project": "plan", "role": "owner"}))
-    assert (ada.role("plan"), ada.role("plans"), ada.role_everywhere()) == ("owner", None, None)
+def test_a_token_with_only_a_user_is_valid_and_grants_nothing(tmp_path: Path) -> None:  # P2
+    ada = identify(keyring(tmp_path), signed({}))
+    assert (ada.project_role(PLAN), ada.workspace_role("default"), ada.admin) == (None, None, False)
+
+
+def test_an_oversized_token_is_refused_with_that_reason(tmp_path: Path) -> None:  # P1
+    projects = {f"{number:032x}": "editor" for number in range(150)}
+    with pytest.raises(TokenTooLarge, match="too long.*8,192.*members"):
+        identify(keyring(tmp_path), signed({"projects": projects}))
 
 
 def test_a_token_can_grant_partial_edit_rights(tmp_path: Path) -> None:  # P6
-    claims = {"projects": {"a": "editor"}, "edits": {"plan-*": ["wall", "comment@author"], "plan-b": ["seat", "wall"]}}
-    eva = identify(keyring(tmp_path), signed(claims))
-    assert [eva.role(name) for name in ("a", "plan-a", "other")] == ["editor", "reader", None]
-    assert (eva.may_edit("plan-a"), eva.may_edit("plan-b", "id")) == (
-        ("wall", "comment@author"),
-        ("wall", "comment@author", "seat"),
-    )
+    eva = identify(keyring(tmp_path), signed({"edits": {PLAN: ["wall", "comment@author"]}}))
+    assert (eva.project_role(PLAN), eva.edits) == ("reader", {PLAN: ["wall", "comment@author"]})
 
 
 @pytest.mark.parametrize(
     "edits",
-    [["wall"], {"p": "wall"}, {"p": [3]}, {"p": [""]}, {"p": None}, {"p": ["wall@"]}, {"p": ["\ud800"]}],
+    [["wall"], {"plan": ["wall"]}, *({PLAN: each} for each in ("wall", [3], [""], None, ["wall@"], ["\ud800"]))],
     ids=repr,
 )
 def test_a_token_with_invalid_edit_rights_is_rejected(tmp_path: Path, edits: Any) -> None:  # P1, P6
@@ -271,37 +275,31 @@ def test_a_token_with_invalid_edit_rights_is_rejected(tmp_path: Path, edits: Any
         identify(keyring(tmp_path), signed({"edits": edits}))
 
 
-def test_the_strongest_matching_role_wins(tmp_path: Path) -> None:  # P2
-    ada = identify(keyring(tmp_path), signed({"projects": {"*": "reader", "team-*": "editor", "team-x": "owner"}}))
-    assert [ada.role(name) for name in ("other", "team-a", "team-x")] == ["reader", "editor", "owner"]
-    assert ada.role_everywhere() == "reader"
+@pytest.mark.parametrize("is_trusted", [True, False])
+def test_a_provider_names_operators_only_if_the_key_file_allows_it(
+    tmp_path: Path, rsa: RSAPrivateKey, is_trusted: bool
+) -> None:  # P16
+    (tmp_path / "login.json").write_text(json.dumps(jwks(rsa)))
+    ring = keyring(tmp_path, {"alg": "RS256", "jwks": "login.json", "admin": is_trusted})
+    ada = identify(ring, signed({"admin": True, "workspaces": {"acme": "reader"}}, {"kid": "r1"}, rsa, "RS256"))
+    assert (ada.admin, ada.workspaces) == (is_trusted, {"acme": "reader"})
 
 
-@pytest.mark.parametrize(
-    ("pattern", "name", "fits"),
-    [
-        ("*", "", True), ("*", "any", True), ("a*", "a", True), ("a*", "ba", False), ("*a", "ba", True),
-        ("a*b*c", "aXbYc", True), ("a*b*c", "acb", False), ("ab*ba", "aba", False), ("a", "A", True),
-        ("caf\u00e9*", "CAFE\u0301 2", True), ("cafe*", "cafe\u0301", False), ("\uff0a", "any", False),
-        ("[a]", "a", False), ("?", "a", False), ("[a]", "[a]", True), ("a.c", "abc", False),
-    ],
-)  # fmt: skip
-def test_only_the_star_is_a_wildcard(pattern: str, name: str, fits: bool) -> None:  # P2
-    assert matches(pattern, name) is fits
+def test_claims_that_a_provider_uses_differently_grant_nothing(tmp_path: Path, rsa: RSAPrivateKey) -> None:  # P16
+    (tmp_path / "login.json").write_text(json.dumps(jwks(rsa)))
+    ring = keyring(tmp_path, {"alg": "RS256", "jwks": "login.json"})
+    claims = {"projects": ["a", "b"], "name": "Ada\nLovelace"}
+    ada = identify(ring, signed(claims, {"kid": "r1", "x5t": "abc"}, rsa, "RS256"))
+    assert (ada.user, ada.name, ada.projects) == ("ada", "Ada Lovelace", {})
 
 
-@pytest.mark.parametrize(
-    ("grant", "role"),
-    [("a*", None), ("*0", None), ("*a0*", None), ("a0" * 16, "owner"), ("pl*", "owner"), ("*", "owner")],
-)
-def test_patterns_match_names_and_ids_must_match_exactly(grant: str, role: str | None) -> None:  # P2
-    eva = Identity("eva", ((grant, "owner"),), None, ((grant, ("wall",)),))
-    assert eva.role("plan", "a0" * 16) == role
-    assert bool(eva.may_edit("plan", "a0" * 16)) is (role is not None)
-
-
-def test_a_pattern_with_many_stars_is_fast() -> None:  # P2
-    assert not matches("*a" * 100 + "*b", "a" * 10_000)
+def test_the_users_of_several_providers_differ(tmp_path: Path, rsa: RSAPrivateKey) -> None:  # P16
+    (tmp_path / "login.json").write_text(json.dumps(jwks(rsa)))
+    one, other = ({"alg": "RS256", "jwks": "login.json", "prefix": prefix} for prefix in ("a:", "b:"))
+    assert identify(keyring(tmp_path, one, other), signed({}, {"kid": "r1"}, rsa, "RS256")).user == "a:ada"
+    for prefix in ("", "a:", "a:b"):
+        with pytest.raises(KeysInvalid, match="give each a `prefix`"):
+            keyring(tmp_path, one, {**other, "prefix": prefix})
 
 
 @pytest.mark.parametrize(

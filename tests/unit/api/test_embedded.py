@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from sharelite.app import Sharelite, create_app
+from sharelite.catalog.catalog_records import ProjectSettings
 from sharelite.common.errors import CursorGone, NotFound, Unavailable
 from sharelite.common.model import Statement
 from sharelite.project.sql.project_sql import StatementRejected
@@ -21,7 +22,7 @@ def run(data: Path, scenario: Callable[[Sharelite], Awaitable[None]]) -> None:
     async def main() -> None:
         app = create_app(data)
         async with app.running():
-            await app.state.backend.catalog.create("Plan A", SCENE, "ann")
+            await app.state.backend.catalog.create(ProjectSettings("Plan A"), SCENE, "ann")
             await asyncio.wait_for(scenario(app), 30)
 
     asyncio.run(main())
@@ -76,10 +77,10 @@ def test_a_feed_reports_why_it_ended(tmp_path: Path) -> None:  # W14
         catalog = app.state.backend.catalog
         deleted = asyncio.ensure_future(anext(app.feed("Plan A")))
         await asyncio.sleep(0.1)
-        await catalog.delete(catalog.projects.by_name("Plan A").id, "ann")
+        await catalog.delete(catalog.projects.by_name("default", "Plan A").id, "ann")
         with pytest.raises(NotFound):
             await deleted
-        await catalog.create("Plan B", SCENE, "ann")
+        await catalog.create(ProjectSettings("Plan B"), SCENE, "ann")
         waiting = asyncio.ensure_future(anext(app.feed("Plan B")))
         await asyncio.sleep(0.1)
         await app.disconnect_clients()

@@ -65,7 +65,7 @@ def test_a_reader_who_has_found_a_project_cannot_change_it(tmp_path: Path) -> No
 def test_each_action_needs_the_rights_of_its_moment(tmp_path: Path) -> None:  # P9
     async def scenario(app: Sharelite) -> None:
         access = await find(app, Identity("eve", (("Plan *", "owner"),)))
-        await access.services.catalog.rename(access.id, "Secret", "ann")
+        await access.services.catalog.update(access.id, "ann", name="Secret")
         await expect(NotFound, access, READS + WRITES)
 
     run(tmp_path, scenario)

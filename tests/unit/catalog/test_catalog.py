@@ -14,6 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from sharelite.catalog.catalog import Catalog
+from sharelite.catalog.catalog_records import ProjectSettings
 from sharelite.catalog.project_folders import RESTORE_FOLDER
 from sharelite.common.errors import AlreadyExists, NotFound, Rejected
 from sharelite.common.model import Edit, Mutation, Operation
@@ -21,6 +22,7 @@ from sharelite.common.names import folded, valid_contract_name, valid_project_na
 from sharelite.replication.single_server import SingleServer
 from sharelite.schema.contract import Contract
 from sharelite.storage.files import Files
+from tests.support.catalog_queries import ready_projects
 from tests.support.in_process_workers import resources_on
 from tests.support.write_pipelines import SCENE, insert
 from tests.unit.project.test_reused_names import SWAP
@@ -51,13 +53,13 @@ async def use(catalog: Catalog, project: str) -> int:
 def test_a_project_survives_a_restart(tmp_path: Path) -> None:
     async def first(catalog: Catalog) -> str:
         await catalog.contracts.put("scene", SCENE, "ann")
-        record = await catalog.create("Rome", "scene", "ann")
+        record = await catalog.create(ProjectSettings("Rome"), "scene", "ann")
         async with catalog.hold(record.id) as project:
             await project.mutate(Mutation("ann", Edit((insert("note", "a"),))))
         return record.id
 
     async def second(catalog: Catalog) -> tuple[str, int, str | None]:
-        (record,) = catalog.projects.ready()
+        (record,) = ready_projects(catalog)
         async with catalog.hold(record.id) as project:
             return record.id, project.version, record.contract
 
@@ -67,38 +69,44 @@ def test_a_project_survives_a_restart(tmp_path: Path) -> None:
 
 def test_names_are_compared_without_case_and_width(tmp_path: Path) -> None:  # L13
     async def scenario(catalog: Catalog) -> None:
-        await catalog.create("Rome", SCENE, "ann")
+        await catalog.create(ProjectSettings("Rome"), SCENE, "ann")
         for twin in ("rome", "ROME", "Ｒｏｍｅ"):
             with pytest.raises(AlreadyExists):
-                await catalog.create(twin, SCENE, "ann")
+                await catalog.create(ProjectSettings(twin), SCENE, "ann")
 
     run(tmp_path, scenario)
 
 
 def test_a_renamed_project_keeps_its_id_and_a_deleted_one_leaves_no_files(tmp_path: Path) -> None:
     async def scenario(catalog: Catalog) -> None:
-        record = await catalog.create("Rome", SCENE, "ann")
-        assert (await catalog.rename(record.id, "Roma", "ann")).id == record.id
+        record = await catalog.create(ProjectSettings("Rome"), SCENE, "ann")
+        assert (await catalog.update(record.id, "ann", name="Roma")).id == record.id
         async with catalog.hold(record.id):
             pass
         await catalog.delete(record.id, "ann")
         with pytest.raises(NotFound):
             catalog.projects.get(record.id)
         assert not (tmp_path / "projects" / record.id).exists()
-        await catalog.create("Roma", SCENE, "ann")
+        await catalog.create(ProjectSettings("Roma"), SCENE, "ann")
 
     run(tmp_path, scenario)
 
 
 def test_a_project_made_private_while_it_is_renamed_is_private(tmp_path: Path) -> None:
     async def first(catalog: Catalog) -> None:
-        rome = (await catalog.create("Rome", SCENE, "ann", public=True)).id
-        hidden, _ = await asyncio.gather(catalog.set_public(rome, False, "ann"), catalog.rename(rome, "Roma", "bob"))
+        rome = (await catalog.create(ProjectSettings("Rome", public=True), SCENE, "ann")).id
+        hidden, _ = await asyncio.gather(
+            catalog.update(rome, "ann", public=False), catalog.update(rome, "bob", name="Roma")
+        )
         assert not hidden.public
-        assert [(record.name, record.public) for record in catalog.projects.all()] == [("Roma", False)]
+        assert [(record.name, record.public) for record in list(catalog.projects.scan(workspace="default"))] == [
+            ("Roma", False)
+        ]
 
     async def second(catalog: Catalog) -> None:
-        assert [(record.name, record.public) for record in catalog.projects.all()] == [("Roma", False)]
+        assert [(record.name, record.public) for record in list(catalog.projects.scan(workspace="default"))] == [
+            ("Roma", False)
+        ]
 
     run(tmp_path, first)
     run(tmp_path, second)
@@ -106,27 +114,27 @@ def test_a_project_made_private_while_it_is_renamed_is_private(tmp_path: Path) -
 
 def test_renaming_a_project_that_is_being_deleted_fails(tmp_path: Path) -> None:
     async def scenario(catalog: Catalog) -> None:
-        rome = (await catalog.create("Rome", SCENE, "ann")).id
+        rome = (await catalog.create(ProjectSettings("Rome"), SCENE, "ann")).id
         _, renamed = await asyncio.gather(
-            catalog.delete(rome, "ann"), catalog.rename(rome, "Roma", "bob"), return_exceptions=True
+            catalog.delete(rome, "ann"), catalog.update(rome, "bob", name="Roma"), return_exceptions=True
         )
-        assert isinstance(renamed, NotFound) and not catalog.projects.all()
+        assert isinstance(renamed, NotFound) and not list(catalog.projects.scan(workspace="default"))
 
     run(tmp_path, scenario)
 
 
 def test_a_change_takes_effect_even_if_its_request_is_cancelled(tmp_path: Path) -> None:
     async def scenario(catalog: Catalog) -> None:
-        rome = (await catalog.create("Rome", SCENE, "ann", public=True)).id
+        rome = (await catalog.create(ProjectSettings("Rome", public=True), SCENE, "ann")).id
         changes = [
-            asyncio.create_task(catalog.set_public(rome, False, "ann")),
+            asyncio.create_task(catalog.update(rome, "ann", public=False)),
             asyncio.create_task(catalog.contracts.put("scene", SCENE, "ann")),
         ]
         await asyncio.sleep(0.01)
         for change in changes:
             change.cancel()
         await asyncio.wait(changes)
-        await catalog.rename(rome, "Roma", "ann")
+        await catalog.update(rome, "ann", name="Roma")
         assert not catalog.projects.get(rome).public
         async with asyncio.timeout(60):
             while not catalog.contracts.newest():
@@ -158,7 +166,7 @@ class _FailsOnce(Files):
 
 def test_a_restart_completes_a_deletion(tmp_path: Path) -> None:  # L11
     async def first(catalog: Catalog) -> str:
-        record = await catalog.create("Rome", SCENE, "ann")
+        record = await catalog.create(ProjectSettings("Rome"), SCENE, "ann")
         with pytest.raises(OSError, match="killed"):
             await catalog.delete(record.id, "ann")
         return record.id
@@ -167,7 +175,7 @@ def test_a_restart_completes_a_deletion(tmp_path: Path) -> None:  # L11
     assert (tmp_path / "projects" / name).exists()
 
     async def second(catalog: Catalog) -> None:
-        assert list(catalog.projects.ready()) == []
+        assert ready_projects(catalog) == []
 
     run(tmp_path, second)
     assert not (tmp_path / "projects" / name).exists()
@@ -175,9 +183,9 @@ def test_a_restart_completes_a_deletion(tmp_path: Path) -> None:  # L11
 
 def test_a_name_conflict_means_that_the_project_is_listed(tmp_path: Path) -> None:  # L11
     async def scenario(catalog: Catalog) -> None:
-        created = [asyncio.create_task(catalog.create("Rome", SCENE, "ann")) for _ in range(3)]
+        created = [asyncio.create_task(catalog.create(ProjectSettings("Rome"), SCENE, "ann")) for _ in range(3)]
         await asyncio.wait(created, return_when=asyncio.FIRST_EXCEPTION)
-        twin = catalog.projects.by_name("Rome")
+        twin = catalog.projects.by_name("default", "Rome")
         assert twin is not None and catalog.projects.get(twin.id).state == "ready"
         results = await asyncio.gather(*created, return_exceptions=True)
         assert sum(isinstance(each, AlreadyExists) for each in results) == 2
@@ -188,12 +196,12 @@ def test_a_name_conflict_means_that_the_project_is_listed(tmp_path: Path) -> Non
 def test_a_failed_creation_frees_the_name(tmp_path: Path) -> None:  # L11
     async def first(catalog: Catalog) -> None:
         with pytest.raises(OSError, match="killed"):
-            await catalog.create("Rome", SCENE, "ann")
+            await catalog.create(ProjectSettings("Rome"), SCENE, "ann")
 
     run(tmp_path, first, _FailsOnce("make_folder"))
 
     async def second(catalog: Catalog) -> None:
-        assert (await catalog.create("Rome", SCENE, "ann")).state == "ready"
+        assert (await catalog.create(ProjectSettings("Rome"), SCENE, "ann")).state == "ready"
 
     run(tmp_path, second)
 
@@ -204,14 +212,14 @@ def test_an_additive_contract_reaches_open_projects_at_once_and_closed_ones_when
 
     async def first(catalog: Catalog) -> None:
         await catalog.contracts.put("scene", SCENE, "ann")
-        one = await catalog.create("one", "scene", "ann")
-        await catalog.create("two", "scene", "ann")
+        one = await catalog.create(ProjectSettings("one"), "scene", "ann")
+        await catalog.create(ProjectSettings("two"), "scene", "ann")
         async with catalog.hold(one.id) as project:
             record = await catalog.contracts.put("scene", wider, "ann")
             assert (record.version, project.contract.hash, project.version) == (2, record.hash, 2)
 
     async def second(catalog: Catalog) -> None:
-        for record in catalog.projects.ready():
+        for record in ready_projects(catalog):
             async with catalog.hold(record.id) as project:
                 assert project.version == 2
 
@@ -224,7 +232,7 @@ def test_a_destructive_contract_requires_a_migration(tmp_path: Path) -> None:  #
 
     async def scenario(catalog: Catalog) -> None:
         await catalog.contracts.put("scene", SCENE, "ann")
-        record = await catalog.create("one", "scene", "ann")
+        record = await catalog.create(ProjectSettings("one"), "scene", "ann")
         async with catalog.hold(record.id) as project:
             await project.mutate(Mutation("ann", Edit((Operation("u", "scene", (1,), {"title": "x"}),))))
             await catalog.contracts.put("scene", narrower, "ann")
@@ -278,8 +286,8 @@ def test_contracts_can_be_listed_while_one_is_created(tmp_path: Path) -> None:
 def test_an_unopenable_project_does_not_stop_a_migration(tmp_path: Path) -> None:  # C7
     async def created(catalog: Catalog) -> str:
         await catalog.contracts.put("scene", SCENE, "ann")
-        await catalog.create("whole", "scene", "ann")
-        return (await catalog.create("broken", "scene", "ann")).id
+        await catalog.create(ProjectSettings("whole"), "scene", "ann")
+        return (await catalog.create(ProjectSettings("broken"), "scene", "ann")).id
 
     async def scenario(catalog: Catalog) -> None:
         another = {**SCENE, "title": "another"}
@@ -296,14 +304,14 @@ def test_an_unopenable_project_does_not_stop_a_migration(tmp_path: Path) -> None
 
 def test_a_project_that_cannot_be_opened_can_be_deleted(tmp_path: Path) -> None:  # L11
     async def created(catalog: Catalog) -> str:
-        return (await catalog.create("broken", SCENE, "ann")).id
+        return (await catalog.create(ProjectSettings("broken"), SCENE, "ann")).id
 
     async def scenario(catalog: Catalog) -> None:
         opening = asyncio.create_task(use(catalog, broken))
         await asyncio.sleep(0)
         await catalog.delete(broken, "ann")
         await asyncio.wait([opening])
-        assert catalog.projects.ready() == [] and not (tmp_path / "projects" / broken).exists()
+        assert ready_projects(catalog) == [] and not (tmp_path / "projects" / broken).exists()
         assert opening.exception() is not None
 
     broken = run(tmp_path, created)
@@ -314,8 +322,8 @@ def test_a_project_that_cannot_be_opened_can_be_deleted(tmp_path: Path) -> None:
 
 def test_a_project_deleted_while_it_is_replaced_leaves_no_files(tmp_path: Path) -> None:  # A4
     async def scenario(catalog: Catalog) -> None:
-        record = await catalog.create("Rome", SCENE, "ann")
-        other = await catalog.create("Oslo", SCENE, "ann")
+        record = await catalog.create(ProjectSettings("Rome"), SCENE, "ann")
+        other = await catalog.create(ProjectSettings("Oslo"), SCENE, "ann")
         restored = tmp_path / RESTORE_FOLDER / record.id
         shutil.copytree(tmp_path / "projects" / other.id, restored)
         with pytest.raises(NotFound):
@@ -333,7 +341,7 @@ def test_a_closed_project_follows_a_swap_that_ends_with_its_own_contract(tmp_pat
     async def create(catalog: Catalog, name: str, *contracts: Contract) -> str:
         for each in contracts:
             await catalog.contracts.put("swap", each.document, "ann")
-        record = await catalog.create(name, "swap", "ann")
+        record = await catalog.create(ProjectSettings(name), "swap", "ann")
         async with catalog.hold(record.id) as project:
             await project.mutate(Mutation("ann", Edit((insert("item", "1", a="A", b="B"),))))
         return record.id
@@ -342,7 +350,7 @@ def test_a_closed_project_follows_a_swap_that_ends_with_its_own_contract(tmp_pat
     after = run(tmp_path, lambda catalog: create(catalog, "after", *SWAP[1:], SWAP[0]))
 
     async def check(catalog: Catalog) -> None:
-        fork = await catalog.fork(before, 2, f"fork {len(catalog.projects.ready())}", "ann")
+        fork = await catalog.fork(before, 2, ProjectSettings(f"fork {len(ready_projects(catalog))}"), "ann")
         assert [await values(catalog, each) for each in (before, fork.id)] == [[("B", "A")]] * 2
         assert await values(catalog, after) == [("A", "B")]
 

@@ -11,6 +11,7 @@ import pytest
 
 from sharelite.catalog import log_follower
 from sharelite.catalog.catalog import Catalog
+from sharelite.catalog.catalog_records import ProjectSettings
 from sharelite.catalog.log_follower import CommitFollower, LogCursor, LogFollower, Schedule
 from sharelite.common.errors import Unavailable
 from sharelite.common.model import Edit, EncodedCommit, Mutation
@@ -54,7 +55,7 @@ async def until(condition: Callable[[], object]) -> None:
 
 
 async def create(catalog: Catalog, name: str, commits: int = 0) -> str:
-    project = (await catalog.create(name, SCENE, "ann")).id
+    project = (await catalog.create(ProjectSettings(name), SCENE, "ann")).id
     for _ in range(commits):
         await commit(catalog, project)
     return project

@@ -18,11 +18,13 @@ import apsw
 import pytest
 
 from sharelite.catalog.catalog import Catalog
+from sharelite.catalog.catalog_records import ProjectSettings
 from sharelite.common.errors import DiskFull, MutationOutcomeUnknown, NotFound, ShareliteError, Unavailable
 from sharelite.common.model import Edit, Mutation, MutationId, Outcome
 from sharelite.config import Limits
 from sharelite.replication.single_server import SingleServer
 from sharelite.storage.files import Files
+from tests.support.catalog_queries import ready_projects
 from tests.support.faulty_disk import FaultyFiles, Steps
 from tests.support.in_process_workers import resources_on
 from tests.support.recording_disk import Disk, Step, files_after_power_loss, write_files
@@ -74,7 +76,7 @@ def write(key: str, counter: int | None = None) -> Mutation:
 
 
 async def create_projects(catalog: Catalog, number: int) -> list[str]:
-    return [(await catalog.create(f"p{n}", SCENE, "ann")).id for n in range(number)]
+    return [(await catalog.create(ProjectSettings(f"p{n}"), SCENE, "ann")).id for n in range(number)]
 
 
 async def until(condition: Callable[[], bool]) -> None:
@@ -222,7 +224,7 @@ def test_a_deletion_waits_for_current_users(tmp_path: Path) -> None:  # L15
         (project,) = await create_projects(catalog, 1)
         async with catalog.hold(project) as opened:
             deleting = asyncio.create_task(catalog.delete(project, "ann"))
-            while catalog.projects.ready():
+            while ready_projects(catalog):
                 await asyncio.sleep(0)
             assert (await opened.mutate(write("n"))).kind == "committed" and not deleting.done()
             with pytest.raises(NotFound):
@@ -271,7 +273,7 @@ def test_startup_and_listing_open_no_project(tmp_path: Path) -> None:  # L15
         return projects
 
     async def second(catalog: Catalog) -> list[int]:
-        summaries = [await catalog.summary(record.id) for record in catalog.projects.ready()]
+        summaries = [await catalog.summary(record.id) for record in ready_projects(catalog)]
         assert all(summary.size > 4096 for summary in summaries)
         return [summary.version for summary in summaries]
 
@@ -292,7 +294,7 @@ def test_projects_that_were_open_at_a_crash_are_checked_again(tmp_path: Path) ->
         return written
 
     async def versions(catalog: Catalog) -> list[int]:
-        return [(await catalog.summary(record.id)).version for record in catalog.projects.ready()]
+        return [(await catalog.summary(record.id)).version for record in ready_projects(catalog)]
 
     project = run(tmp_path / "first", dies, LONG_IDLE)
     files = _RecordingFiles()
@@ -316,7 +318,7 @@ def test_the_time_of_the_last_change_survives_a_restart(tmp_path: Path) -> None:
         return found
 
     async def second(catalog: Catalog) -> list[int]:
-        return [(await catalog.summary(record.id)).updated for record in catalog.projects.ready()]
+        return [(await catalog.summary(record.id)).updated for record in ready_projects(catalog)]
 
     result = run(tmp_path, first, LONG_IDLE)
     files = _RecordingFiles()
@@ -331,7 +333,7 @@ def test_lost_summaries_of_closed_projects_are_rebuilt(tmp_path: Path, content: 
         await create_projects(catalog, 2)
 
     async def second(catalog: Catalog) -> None:
-        assert [(await catalog.summary(record.id)).version for record in catalog.projects.ready()] == [1, 1]
+        assert [(await catalog.summary(record.id)).version for record in ready_projects(catalog)] == [1, 1]
 
     run(tmp_path, first, LONG_IDLE)
     (tmp_path / "summaries.db").write_bytes(content)
@@ -414,13 +416,13 @@ def test_a_stopped_catalog_reopens_for_the_next_change(tmp_path: Path) -> None:
         await create_projects(catalog, 1)
         disk.fails = 2
         with pytest.raises(MutationOutcomeUnknown):
-            await catalog.create("half", SCENE, "ann")
+            await catalog.create(ProjectSettings("half"), SCENE, "ann")
         assert len(catalog.failed_projects()) == 1
-        await catalog.create("whole", SCENE, "ann")
-        assert catalog.failed_projects() == {} and [record.name for record in catalog.projects.ready()] == [
+        await catalog.create(ProjectSettings("whole"), SCENE, "ann")
+        assert catalog.failed_projects() == {} and [record.name for record in ready_projects(catalog)] == [
             "p0",
             "whole",
         ]
-        await catalog.create("half", SCENE, "ann")
+        await catalog.create(ProjectSettings("half"), SCENE, "ann")
 
     run(tmp_path, scenario, LONG_IDLE, _FailingSyncFiles(disk))

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from sharelite.catalog.catalog import Catalog
+from sharelite.catalog.catalog_records import ProjectSettings
 from sharelite.common.errors import Unavailable
 from sharelite.config import Limits
 from sharelite.transfer.import_service import ImportService
@@ -25,7 +26,7 @@ def test_an_import_can_be_finished_once_the_disk_has_space_again(tmp_path: Path)
     async def scenario(catalog: Catalog) -> None:
         with ThreadPoolExecutor(2) as pool:
             imports = ImportService(catalog, FaultyFiles(steps), tmp_path, workers_on(pool), Limits())
-            plan = (await imports.begin("plan", len(content), "ann", False)).id
+            plan = (await imports.begin(ProjectSettings("plan"), len(content), "ann")).id
             await imports.append(plan, "ann", 0, content)
             steps.fail()
             with pytest.raises(Unavailable, match="No space left"):
@@ -35,7 +36,9 @@ def test_an_import_can_be_finished_once_the_disk_has_space_again(tmp_path: Path)
             async with asyncio.timeout(60):
                 while imports.find(plan, "ann").state == "working":
                     await asyncio.sleep(0.01)
-            assert imports.find(plan, "ann").state == "ready" and catalog.projects.by_name("plan") is not None
+            assert (
+                imports.find(plan, "ann").state == "ready" and catalog.projects.by_name("default", "plan") is not None
+            )
             await imports.close()
 
     run(tmp_path, scenario)

@@ -19,7 +19,7 @@ class ClusterChange(Struct, forbid_unknown_fields=True):
     transfer: str | None | UnsetType = UNSET
 
 
-@routes.get("/v1/cluster", ServerAction.VIEW_CLUSTER)
+@routes.get("/v1/cluster", ServerAction.MANAGE_CLUSTER)
 async def get_cluster(call: RouteCall) -> ClusterStatus:
     """Get the state of the cluster."""
     return await call.operator.cluster_status()

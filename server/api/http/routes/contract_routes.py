@@ -66,7 +66,7 @@ class PushedContract(ContractInfo):
 
 @routes.get("/v1/contracts", ServerAction.READ_CONTRACTS)
 async def list_contracts(call: RouteCall) -> ContractList:
-    """List the newest version of each contract that you can read."""
+    """List the newest version of each contract."""
     return ContractList([ContractInfo.of(record) for record in call.catalog.contracts()])
 
 
@@ -85,5 +85,5 @@ async def put_contract(call: RouteCall, body: dict[str, Any], query: ContractPus
     name = call.request.path_params["name"]
     stored = await call.catalog.push_contract(name, body, dry_run=query.dry_run, lose_data=query.lose_data)
     call.status = 201 if stored.is_new else 200
-    projects = [PushedProject(each.record.id, each.record.name, **asdict(each.report)) for each in stored.upgrades]
+    projects = [PushedProject(each.record.id, each.record.label, **asdict(each.report)) for each in stored.upgrades]
     return PushedContract(**asdict(ContractInfo.of(stored.record)), projects=projects)

@@ -58,7 +58,7 @@ async def export(call: ProjectCall, query: ExportQuery) -> Annotated[Response, *
     async with AsyncExitStack() as stack:
         file = await call.downloads.export(query.format, query.version, query.excel, client, memory, stack)
         extension, media_type = FORMATS[file.format]
-        name = f"{quote(call.project.record.name, safe='')}-{file.version}{extension}"
+        name = f"{quote(call.project.record.label, safe='')}-{file.version}{extension}"
         headers = {
             **STREAMING_HEADERS,
             "sharelite-version": str(file.version),

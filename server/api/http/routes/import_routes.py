@@ -7,22 +7,21 @@ from typing import Annotated
 
 from msgspec import UNSET, Meta, Struct, UnsetType
 
-from ....service.permissions import ProjectAction, ServerAction
+from ....service.permissions import ProjectAction, ServerAction, WorkspaceAction
 from ....transfer.csv.csv_import import MAX_FILE_BYTES, CsvImported, CsvOptions
 from ....transfer.import_service import Import, ImportReport, State
-from ..api_route import PROJECT, ProjectCall, RouteCall, RouteList
+from ..api_route import PROJECT, WORKSPACE, ProjectCall, RouteCall, RouteList, WorkspaceCall
 from ..request_body import BinaryBody, NonNegative
+from .project_routes import ProjectDescription
 
 IMPORT = "/v1/imports/{import_id}"
 routes = RouteList()
 
 
-class NewImport(Struct, forbid_unknown_fields=True):
-    """`name`: of the new project; `size`: of the file in bytes."""
+class NewImport(ProjectDescription, kw_only=True):
+    """`size`: of the file in bytes. The other members describe the new project."""
 
-    name: str
     size: NonNegative
-    public: bool = False
 
 
 class FinishImport(Struct, forbid_unknown_fields=True):
@@ -50,7 +49,9 @@ class ImportStatus(Struct):
     it is ready; `problem`: why the import failed; `report`: what was imported, and what was not imported exactly."""
 
     id: str
-    name: str
+    workspace: str
+    title: str
+    name: str | None
     size: int
     received: int
     piece: int
@@ -65,13 +66,14 @@ class ImportList(Struct):
     imports: list[ImportStatus]
 
 
-@routes.post("/v1/imports", ServerAction.IMPORT)
-async def begin_import(call: RouteCall, body: NewImport) -> ImportStatus:
+@routes.post(WORKSPACE + "/imports", WorkspaceAction.CREATE)
+@routes.post("/v1/imports", WorkspaceAction.CREATE)
+async def begin_import(call: WorkspaceCall, body: NewImport) -> ImportStatus:
     """Start to import a SQLite file as a new project.
 
-    Then upload the file in pieces.
+    Then upload the file in pieces. Without a workspace in the path, the project is created in the workspace `default`.
     """
-    begun = await call.catalog.begin_import(body.name, body.size, body.public)
+    begun = await call.workspace.begin_import(body.settings(), body.size)
     call.created(f"/v1/imports/{begun.id}")
     return _status(call, begun)
 
@@ -128,7 +130,8 @@ async def import_csv(call: ProjectCall, query: CsvOptions, body: BinaryBody) -> 
 
 def _status(call: RouteCall, found: Import) -> ImportStatus:
     return ImportStatus(
-        id=found.id, name=found.name, size=found.size, received=found.received, piece=call.server.settings.limits.piece,
+        id=found.id, workspace=found.settings.workspace, title=found.settings.title, name=found.settings.name,
+        size=found.size, received=found.received, piece=call.server.settings.limits.piece,
         state=found.state, progress=None if found.progress is None else ImportProgress(*found.progress),
         project=found.project if found.state == "ready" else None, problem=found.problem, report=found.report,
     )  # fmt: skip

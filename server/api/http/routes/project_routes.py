@@ -1,22 +1,27 @@
-"""Projects: list, create, read, rename and delete."""
+"""Projects: list, create, read, change and delete."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from typing import Any
+from typing import Annotated, Any
 
-from msgspec import UNSET, Struct, UnsetType, field
-from msgspec.structs import replace
+import msgspec
+from msgspec import UNSET, Meta, Struct, UnsetType, field
+from msgspec.structs import asdict, replace
 
-from ....access.auth import Role
+from ....access.auth import Role, WorkspaceRole
+from ....catalog.catalog_records import ProjectSettings, encode_meta
+from ....catalog.project_index import PageRequest, ProjectOrder
 from ....common.model import ContractChange
+from ....common.names import DEFAULT_WORKSPACE, MAX_TITLE_CHARACTERS
 from ....schema.contract_inference import empty_contract
-from ....service.catalog_access import ForkOrigin
-from ....service.permissions import ProjectAction, ServerAction, can_create_projects
+from ....service.catalog_access import ProjectListing
+from ....service.permissions import ProjectAction, ServerAction, WorkspaceAction, can_create_projects
 from ....service.project_access import ProjectAccess
-from ..api_route import PROJECT, ProjectCall, RouteCall, RouteList
-from ..request_body import MutationId, Version, VersionQuery
+from ....service.workspace_access import ForkOrigin, WorkspaceAccess
+from ..api_route import PROJECT, WORKSPACE, ProjectCall, RouteCall, RouteList, WorkspaceCall
+from ..request_body import MutationId, PageSize, Version, VersionQuery
 
 logger = logging.getLogger(__name__)
 #: Projects whose details are read concurrently for a list.
@@ -27,16 +32,20 @@ routes = RouteList()
 
 
 class ProjectInfo(Struct):
-    """A project. `size`: bytes; `created`, `updated`: milliseconds since 1970; `connections`, `users`: open websockets
-    and whose they are; `problem`: why the project is unreadable. `outdated`: it uses an older version of its
-    contract; `sharelite contract push` shows why."""
+    """A project. `title`: its name if it has no title of its own; `size`: bytes; `created`, `updated`: milliseconds
+    since 1970; `connections`, `users`: open websockets and whose they are; `problem`: why the project is unreadable.
+    `outdated`: it uses an older version of its contract; `sharelite contract push` shows why. With a link, or because
+    the project is public, you do not get `by` and `users`."""
 
     id: str
-    name: str
+    workspace: str
+    title: str
+    name: str | None
+    meta: dict[str, Any]
     contract: str | None
     public: bool
     created: int
-    by: str
+    by: str | None
     role: Role | None
     connections: int
     users: list[str]
@@ -48,7 +57,18 @@ class ProjectInfo(Struct):
 
 
 class ProjectQuery(Struct):
+    """`after`: the `next` of the previous page. `q`: a part of the title, in any case. `sort`: a minus reverses the
+    order. `name`: only the project with this name; without a workspace in the path, in the workspace `default`."""
+
+    limit: PageSize = 100
+    after: str | None = None
+    q: Annotated[str, Meta(max_length=MAX_TITLE_CHARACTERS)] = ""
+    sort: ProjectOrder = "created"
     name: str | None = None
+
+    @property
+    def page(self) -> PageRequest:
+        return PageRequest(self.limit, self.after, self.q, self.sort)
 
 
 class Origin(Struct, forbid_unknown_fields=True):
@@ -58,25 +78,45 @@ class Origin(Struct, forbid_unknown_fields=True):
     version: Version | str | None = None
 
 
-class NewProject(Struct, forbid_unknown_fields=True):
-    """`contract`: the name of a contract on the server, or a document. Without one, create tables with SQL. `from`: the
-    project to copy, including its contract. `id`: send the request again with the same id, also to another node, and
-    you get the project that the first attempt created."""
+class ProjectDescription(Struct, forbid_unknown_fields=True, kw_only=True):
+    """What you choose for a new project."""
 
-    name: str
-    contract: str | dict[str, Any] = field(default_factory=empty_contract)
+    title: str = ""
+    name: str | None = None
+    meta: dict[str, Any] = {}
     public: bool = False
+
+    def settings(self, request: str | None = None) -> ProjectSettings:
+        return ProjectSettings(
+            self.name, title=self.title, meta=encode_meta(self.meta), public=self.public, request=request
+        )
+
+
+class NewProject(ProjectDescription, kw_only=True):
+    """`title`: any text. `name`: unique in the workspace, to find the project without its id. `meta`: up to 16 KiB for
+    your lists, such as tags. `contract`: the name of a contract on the server, or a document. Without one, create
+    tables with SQL. `from`: the project to copy, including its contract. `id`: send the request again with the same
+    id, also to another node, and you get the project that the first attempt created."""
+
+    contract: str | dict[str, Any] = field(default_factory=empty_contract)
     origin: Origin | None = field(default=None, name="from")
     id: MutationId | None = None
 
 
 class ProjectUpdate(Struct, forbid_unknown_fields=True):
-    name: str | UnsetType = UNSET
+    """`meta` replaces all metadata. A `name` of null removes the name."""
+
+    title: str | UnsetType = UNSET
+    name: str | UnsetType | None = UNSET
+    meta: dict[str, Any] | UnsetType = UNSET
     public: bool | UnsetType = UNSET
 
 
 class ProjectList(Struct):
+    """`next`: null on the last page."""
+
     projects: list[ProjectInfo]
+    next: str | None
 
 
 class ProjectContract(Struct):
@@ -116,40 +156,59 @@ class TableList(Struct):
 
 
 class CurrentUser(Struct):
-    """`user`: null without a token. `role`: for the whole server (`*`). `can_create`: whether you are an owner for at
-    least one name, which creating a project requires."""
+    """`user`: null without a token. `name`: for display. `admin`: you are the operator. `workspaces`: your roles in
+    workspaces, including `personal_workspace` if the server gives you one. `can_create`: whether you can create
+    projects in at least one workspace."""
 
     user: str | None
-    role: Role | None
+    name: str | None
+    admin: bool
+    workspaces: dict[str, WorkspaceRole]
+    personal_workspace: str | None
     can_create: bool
 
 
-@routes.get("/v1/me", ServerAction.USE_CATALOG)
+@routes.get("/v1/me", ServerAction.IDENTIFY)
 async def get_current_user(call: RouteCall) -> CurrentUser:
     """Get the user that you are authenticated as."""
     identity = call.identity
-    can_create = can_create_projects(identity)
-    return CurrentUser(None if identity.anonymous else identity.user, identity.role_everywhere(), can_create)
+    return CurrentUser(
+        user=None if identity.anonymous else identity.user,
+        name=identity.name,
+        admin=identity.admin,
+        workspaces=dict(identity.workspaces),
+        personal_workspace=call.server.services.authorizer.personal_workspace(identity),
+        can_create=can_create_projects(identity),
+    )
 
 
-@routes.get("/v1/projects", ServerAction.USE_CATALOG)
+@routes.get("/v1/projects", ServerAction.LIST)
 async def list_projects(call: RouteCall, query: ProjectQuery) -> ProjectList:
-    """List the projects that you can read."""
-    visible = call.catalog.projects(query.name)
-    call.server.charge(call.request, call.identity, len(visible) / PROJECTS_PER_REQUEST)
-    projects: list[ProjectInfo] = []
-    for start in range(0, len(visible), CONCURRENCY):
-        page = visible[start : start + CONCURRENCY]
-        projects += await asyncio.gather(*[_info(call, project) for project in page])
-    return ProjectList(projects)
+    """List your projects in all workspaces, including those that are shared with you."""
+    if query.name is not None:
+        return await _find(call, WorkspaceAccess(call.server.services, call.identity, DEFAULT_WORKSPACE), query.name)
+    return await _list(call, await call.catalog.projects(query.page))
 
 
-@routes.post("/v1/projects", ServerAction.USE_CATALOG)
-async def create_project(call: RouteCall, body: NewProject) -> ProjectInfo:
-    """Create a project, or fork one."""
+@routes.get(WORKSPACE + "/projects", WorkspaceAction.LIST)
+async def list_workspace_projects(call: WorkspaceCall, query: ProjectQuery) -> ProjectList:
+    """List the projects in a workspace that you can open."""
+    if query.name is not None:
+        return await _find(call, call.workspace, query.name)
+    return await _list(call, await call.workspace.projects(query.page))
+
+
+@routes.post(WORKSPACE + "/projects", WorkspaceAction.CREATE)
+@routes.post("/v1/projects", WorkspaceAction.CREATE)
+async def create_project(call: WorkspaceCall, body: NewProject) -> ProjectInfo:
+    """Create a project, or copy one.
+
+    Without a workspace in the path, it is created in the workspace `default`. You become its owner. A copy in the
+    workspace of its origin is a fork, which can be merged.
+    """
     origin = None if body.origin is None else ForkOrigin(body.origin.project, body.origin.version)
     request = None if body.id is None else f"{body.id[0]}:{body.id[1]}"
-    project = await call.catalog.create(body.name, body.contract, origin, body.public, request)
+    project = await call.workspace.create(body.settings(request), body.contract, origin)
     call.created(f"/v1/projects/{project.id}")
     return await _info(call, project)
 
@@ -162,11 +221,14 @@ async def get_project(call: ProjectCall) -> ProjectInfo:
 
 @routes.patch(PROJECT, ProjectAction.UPDATE)
 async def update_project(call: ProjectCall, body: ProjectUpdate) -> ProjectInfo:
-    """Rename a project, or change whether everyone can read it.
+    """Change the title, name or metadata of a project, or whether everyone can read it.
 
-    You need the role owner for the old and the new name.
+    For a new name, you must also be able to create projects in its workspace.
     """
-    await call.project.update(None if body.name is UNSET else body.name, None if body.public is UNSET else body.public)
+    changed = {name: value for name, value in asdict(body).items() if value is not UNSET}
+    if body.meta is not UNSET:
+        changed["meta"] = encode_meta(body.meta)
+    await call.project.update(**changed)
     return await _info(call, call.project)
 
 
@@ -197,21 +259,39 @@ async def list_tables(call: ProjectCall, query: VersionQuery) -> TableList:
     return TableList(contract.hash, tables, numbers)
 
 
+async def _find(call: RouteCall, workspace: WorkspaceAccess, name: str) -> ProjectList:
+    project = await workspace.find_named(name)
+    return ProjectList([] if project is None else [await _info(call, project)], None)
+
+
+async def _list(call: RouteCall, listing: ProjectListing) -> ProjectList:
+    call.server.charge(call.request, call.identity, len(listing.projects) / PROJECTS_PER_REQUEST)
+    projects: list[ProjectInfo] = []
+    for start in range(0, len(listing.projects), CONCURRENCY):
+        part = listing.projects[start : start + CONCURRENCY]
+        projects += await asyncio.gather(*[_info(call, project) for project in part])
+    return ProjectList(projects, listing.next)
+
+
 async def _info(call: RouteCall, project: ProjectAccess) -> ProjectInfo:
     """A project as the caller sees it. If its files are unreadable, it is listed with the problem."""
     record = project.record
-    rights = project.rights
+    grant = project.grant
+    is_listed = project.is_listed
     users = call.server.sockets.connected_users(record.id)
     info = ProjectInfo(
         id=record.id,
+        workspace=record.workspace,
+        title=record.shown_title,
         name=record.name,
+        meta=msgspec.json.decode(record.meta),
         contract=record.contract,
         public=record.public,
         created=record.created,
-        by=record.by,
-        role=None if rights is None else rights.role,
+        by=record.by if is_listed else None,
+        role=None if grant is None else grant.role,
         connections=len(users),
-        users=sorted(set(users)),
+        users=sorted(set(users)) if is_listed else [],
     )
     try:
         summary, outdated = await project.status()

@@ -24,13 +24,17 @@ from . import (
     import_routes,
     project_routes,
     search_routes,
+    sharing_routes,
     snapshot_routes,
     sql_routes,
     static_pages,
+    workspace_routes,
 )
 
 MODULES = (
     project_routes,
+    sharing_routes,
+    workspace_routes,
     commit_routes,
     sql_routes,
     snapshot_routes,

@@ -143,7 +143,7 @@ async def get_database(call: ProjectCall, query: VersionQuery) -> Annotated[Resp
         (b"sharelite-version", str(manifest.version).encode()),
         (b"sharelite-epoch", manifest.epoch.encode()),
         (b"sharelite-rights", json.dumps({"user": call.identity.user, "role": role, "edits": edits}).encode()),
-        (b"content-disposition", f"attachment; filename*=UTF-8''{quote(record.name, safe='')}.db".encode()),
+        (b"content-disposition", f"attachment; filename*=UTF-8''{quote(record.label, safe='')}.db".encode()),
     ]
     return SnapshotResponse(downloads.store(), downloads.chunks, snapshot, headers, call.server.compressor)
 

@@ -1,0 +1,84 @@
+"""Workspaces: the projects of one customer, team or person. `project_routes.py` lists and creates their projects."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import UNSET, Meta, Struct, UnsetType
+from msgspec.structs import asdict
+
+from ....access.auth import WorkspaceRole
+from ....service.permissions import ServerAction, WorkspaceAction
+from ..api_route import WORKSPACE, RouteCall, RouteList, WorkspaceCall
+from ..request_body import PageSize
+from .sharing_routes import MEMBER
+
+routes = RouteList()
+
+
+class WorkspaceQuery(Struct):
+    """`after`: the `next` of the previous page."""
+
+    limit: PageSize = 100
+    after: str = ""
+
+
+class ListedWorkspace(Struct):
+    name: str
+    role: WorkspaceRole | None
+
+
+class WorkspaceList(Struct):
+    """`next`: null on the last page."""
+
+    workspaces: list[ListedWorkspace]
+    next: str | None
+
+
+class WorkspaceUsage(Struct):
+    projects: int
+
+
+class WorkspaceInfo(Struct):
+    """`retention_days`: older history is dropped; null keeps all of it."""
+
+    name: str
+    retention_days: float | None
+    usage: WorkspaceUsage
+
+
+class WorkspaceUpdate(Struct, forbid_unknown_fields=True):
+    retention_days: Annotated[float, Meta(gt=0, le=36_500)] | UnsetType | None = UNSET
+
+
+@routes.get("/v1/workspaces", ServerAction.LIST)
+async def list_workspaces(call: RouteCall, query: WorkspaceQuery) -> WorkspaceList:
+    """List the workspaces in your token, or all if you are the operator."""
+    names = call.catalog.workspaces(query.after, query.limit + 1)
+    page = [ListedWorkspace(name, call.identity.workspace_role(name)) for name in names[: query.limit]]
+    return WorkspaceList(page, page[-1].name if len(names) > len(page) else None)
+
+
+@routes.get(WORKSPACE, WorkspaceAction.MANAGE)
+async def get_workspace(call: WorkspaceCall) -> WorkspaceInfo:
+    """Get the settings and the usage of a workspace."""
+    workspace = call.workspace
+    return WorkspaceInfo(
+        workspace.name, workspace.settings().retention_days, WorkspaceUsage(await workspace.count_projects())
+    )
+
+
+@routes.patch(WORKSPACE, WorkspaceAction.MANAGE)
+async def update_workspace(call: WorkspaceCall, body: WorkspaceUpdate) -> WorkspaceInfo:
+    """Change the settings of a workspace."""
+    await call.workspace.update(**{name: value for name, value in asdict(body).items() if value is not UNSET})
+    return await get_workspace(call)
+
+
+@routes.delete(WORKSPACE + MEMBER, WorkspaceAction.MANAGE)
+async def remove_workspace_member(call: WorkspaceCall) -> None:
+    """Remove a user from all projects of a workspace, and revoke the links that they created.
+
+    What their token grants lasts until it expires.
+    """
+    await call.workspace.remove_member(call.request.path_params["user"])

@@ -1,0 +1,44 @@
+"""The workspaces of the catalog, with their settings. A workspace exists once a project is created in it."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+from weakref import WeakValueDictionary
+
+from ..common.model import Operation
+from .catalog_records import WorkspaceRecord
+from .catalog_rows import CachedTable, CatalogRows, WriteCatalog, to_record
+
+
+class WorkspaceRegistry:
+    """Event loop's thread."""
+
+    def __init__(self, rows: CatalogRows, write: WriteCatalog) -> None:
+        self._rows = rows
+        self._write = write
+        self._table = CachedTable(rows, "workspace", ("name",), WorkspaceRecord)
+        self._locks = WeakValueDictionary[str, asyncio.Lock]()
+
+    def get(self, name: str) -> WorkspaceRecord:
+        """The settings of a workspace; the defaults if it does not exist yet."""
+        return self._table.get(name) or WorkspaceRecord(name)
+
+    def page(self, after: str, limit: int) -> list[WorkspaceRecord]:
+        """The next workspaces, by name."""
+        rows = self._rows.select("SELECT * FROM workspace WHERE name > ? ORDER BY name LIMIT ?", after, limit)
+        return [to_record(row, WorkspaceRecord) for row in rows]
+
+    async def update(self, name: str, by: str, **settings: Any) -> None:
+        """Change some settings. This creates the workspace if necessary."""
+        await self._write(by, workspace_operation(name, **settings))
+
+    def lock(self, name: str) -> asyncio.Lock:
+        """Hold this from a check until the change of a workspace or its projects that depends on it. Only the leader
+        changes the catalog, so the lock can be local."""
+        return self._locks.setdefault(name, asyncio.Lock())
+
+
+def workspace_operation(name: str, **settings: Any) -> Operation:
+    """The operation that creates a workspace if necessary, and changes these settings."""
+    return Operation("s", "workspace", (name,), settings)

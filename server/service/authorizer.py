@@ -1,0 +1,114 @@
+"""Finds the identity of a caller, and the one grant that gives them a role in a project (SPEC P)."""
+
+from __future__ import annotations
+
+from typing import Literal, NamedTuple
+
+from msgspec.structs import replace
+from starlette.requests import HTTPConnection
+
+from ..access.auth import (
+    ANONYMOUS_IDENTITY,
+    LEEWAY_SECONDS,
+    PERSONAL_PREFIX,
+    Authenticate,
+    Identity,
+    Role,
+    personal_workspace,
+)
+from ..access.links import LINK_PREFIX, parse_link_token
+from ..catalog.catalog import Catalog
+from ..catalog.catalog_records import LinkRecord, MemberRecord, ProjectRecord, now
+from ..catalog.grant_registry import member_id
+from ..common.errors import Unauthenticated
+from .permissions import ProjectRights
+
+
+class Grant(NamedTuple):
+    """A role, and where it comes from. `stamp` identifies a member or link in its current state, for signed URLs."""
+
+    role: Role
+    source: Literal["token", "member", "link", "public"]
+    stamp: str = ""
+
+    @staticmethod
+    def of(record: MemberRecord | LinkRecord) -> Grant:
+        source: Literal["member", "link"] = "member" if isinstance(record, MemberRecord) else "link"
+        return Grant(record.role, source, f"{source[0]}{record.id}-{record.created}")
+
+
+class Authorizer:
+    """With `personal_workspaces`, every user who is signed in owns a workspace of their own."""
+
+    def __init__(self, authenticate: Authenticate, catalog: Catalog, personal_workspaces: bool = False) -> None:
+        self._authenticate = authenticate
+        self._catalog = catalog
+        self._grants = catalog.grants
+        self._has_personal_workspaces = personal_workspaces
+
+    async def identify(self, token: str | None, connection: HTTPConnection) -> Identity:
+        """The identity behind a token, or an anonymous one if there is no token. Raises Unauthenticated for an invalid
+        token."""
+        if token is not None and token.startswith(LINK_PREFIX):
+            return await self._visitor(token)
+        identity = await self._authenticate(token, connection)
+        if identity is None and token is not None:
+            raise Unauthenticated
+        if identity is None:
+            return ANONYMOUS_IDENTITY
+        if (own := self.personal_workspace(identity)) is None:
+            return identity
+        # An application may let customers name their workspaces, and none of them must get a personal one that way.
+        others = {name: role for name, role in identity.workspaces.items() if not name.startswith(PERSONAL_PREFIX)}
+        return replace(identity, workspaces={**others, own: "owner"})
+
+    def personal_workspace(self, identity: Identity) -> str | None:
+        return personal_workspace(identity.user) if self._has_personal_workspaces and identity.is_signed_in else None
+
+    async def _visitor(self, token: str) -> Identity:
+        project, id, user = parse_link_token(token)
+
+        def find() -> LinkRecord:
+            if (link := self._valid_link(project, id)) is None:
+                raise Unauthenticated
+            return link
+
+        link = await self._catalog.look_up(find)
+        expires = None if link.expires is None else link.expires / 1000 - LEEWAY_SECONDS  # it is this server's time
+        return Identity(user, expires=expires, link=(project, id))
+
+    def _valid_link(self, project: str, id: str) -> LinkRecord | None:
+        link = self._grants.link(project, id)
+        return link if link is not None and (link.expires is None or now() < link.expires) else None
+
+    def grant(self, identity: Identity, project: ProjectRecord) -> Grant | None:
+        """The grant that applies; None if the project is hidden from this caller.
+
+        Grants are never combined: `owner` wins, then `editor`, then the first of member, link, the token's role for the
+        project, its role for the workspace, and `public`.
+        """
+        roles = (identity.project_role(project.id), identity.workspace_role(project.workspace))
+        if "owner" in roles:
+            return Grant("owner", "token")
+        grants = [Grant(role, "token") for role in roles if role is not None and role != "member"]
+        stored: MemberRecord | LinkRecord | None = None
+        if identity.is_signed_in:
+            stored = self._grants.member(project.id, member_id(identity.user))
+        elif identity.link is not None and identity.link[0] == project.id:
+            stored = self._valid_link(*identity.link)
+        if stored is not None:
+            grants.insert(0, Grant.of(stored))
+        if project.public:
+            grants.append(Grant("reader", "public"))
+        return max(grants, key=lambda grant: (grant.role == "owner", grant.role == "editor"), default=None)
+
+    def rights(self, identity: Identity, project: ProjectRecord) -> ProjectRights | None:
+        """None if the project is hidden from this caller."""
+        grant = self.grant(identity, project)
+        return None if grant is None else ProjectRights(grant.role, tuple(identity.edits.get(project.id, ())))
+
+    def is_unchanged(self, project: str, stamp: str) -> bool:
+        """Whether the member or link of a `Grant.stamp` still has that role."""
+        id = stamp[1:].partition("-")[0]
+        stored = self._grants.member(project, id) if stamp[0] == "m" else self._valid_link(project, id)
+        return stored is not None and Grant.of(stored).stamp == stamp
