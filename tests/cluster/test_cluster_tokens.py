@@ -10,7 +10,7 @@ import pytest
 import sqlalchemy
 
 from sharelite.access.auth import Role
-from sharelite.access.tokens import issue, load_keys
+from sharelite.access.tokens import Grants, issue, load_keys
 from tests.http.test_app import key_file
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.server_thread import NOTES
@@ -24,7 +24,7 @@ class ClusterWithKeys:
     def __init__(self, cluster: InProcessCluster, keys: Any) -> None:
         self.cluster = cluster
         self._key = keys.keys["main"]
-        root = self.make("root", {"*": "owner"})
+        root = issue(self._key, "main", "root", Grants(admin=True), 3600)
         self.project = str(self.request("b", root, "POST", "", json={"name": "p", "contract": NOTES}).json()["id"])
         for node in "abc":
             assert self.request(node, root, "GET", f"/{self.project}?level=strict").status_code == 200
@@ -32,7 +32,8 @@ class ClusterWithKeys:
         self.followers = [node for node in "abc" if node != leader]
 
     def make(self, user: str, projects: Mapping[str, Role], seconds: int = 600, edits: Sequence[str] = ()) -> str:
-        return issue(self._key, "main", user, projects, seconds, edits)
+        grants = Grants(projects=dict(projects), edits={project: list(edits) for project in projects if edits})
+        return issue(self._key, "main", user, grants, seconds)
 
     def request(self, node: str, token: str | None, method: str, path: str, **more: Any) -> httpx.Response:
         headers = {} if token is None else {"authorization": f"Bearer {token}"}
@@ -50,7 +51,7 @@ def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterWithKey
 def test_followers_require_the_same_rights_as_the_leader(secured: ClusterWithKeys) -> None:  # P3
     project = secured.project
     reader = secured.make("rita", {project: "reader"})
-    outsider = secured.make("sam", {"other": "owner"})
+    outsider = secured.make("sam", {})
     late = secured.make("ada", {project: "editor"}, seconds=-3600)
     for node in secured.followers:
         for method, path, more in (

@@ -263,10 +263,10 @@ def test_a_project_that_cannot_open_makes_the_server_unready_until_it_can(tmp_pa
 
 
 @pytest.mark.parametrize("can_open", [True, False])
-def test_only_an_owner_of_all_projects_learns_which_one_is_damaged(tmp_path: Path, can_open: bool) -> None:  # W12
+def test_only_the_operator_learns_which_one_is_damaged(tmp_path: Path, can_open: bool) -> None:  # W12
     async def login(token: str | None, connection: object) -> Identity | None:
-        grants = {"operator": "*", "tenant": "team-*"}
-        return Identity(token, ((grants[token], "owner"),)) if token and token in grants else None
+        users = {"operator": Identity("olga", admin=True), "tenant": Identity("tim", {"default": "owner"})}
+        return users.get(token or "")
 
     id, folder = project(tmp_path / "data")
     damage_text(folder / "log.db", TEXT)

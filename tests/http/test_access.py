@@ -29,31 +29,38 @@ from tests.support.in_process_cluster import in_process_cluster
 from tests.support.server_thread import TIMEOUT, ServerThread, location
 from tests.support.waiting import wait_for
 
-#: The columns of the table, and their tokens. Only `pub` asks for a public project.
+#: The columns of the table, and their tokens. Only `pub` asks for a public project. The project is in the workspace
+#: `default`. `{name}` stands for that member of `Scene`.
 CALLERS = {
     "none": None,
     "bad": "forged",
     "pub": None,
-    "othr": "owner of other projects",
+    "othr": "owner of another workspace",
+    "crea": "member of the workspace",
     "read": "reader",
-    "part": "reader with an edit right",
+    "part": "edit right in {target}",
     "edit": "editor",
     "own": "owner",
-    "*ed": "editor of all",
-    "*own": "owner of all",
+    "mrea": "member who reads",
+    "mown": "member who owns",
+    "lrea": "{reader_link}",
+    "ledi": "{editor_link}",
+    "adm": "admin ann",
 }
-#: All of these are one user, so that the role decides, and not who began a transaction or an import.
+#: Most of these are one user, so that the role decides, and not who began a transaction or an import.
 TOKENS = {
-    "owner of other projects": Identity("ann", (("other-*", "owner"),)),
-    "reader": Identity("ann", (("team-*", "reader"),)),
-    "reader with an edit right": Identity("ann", (), edits=(("team-*", ("note",)),)),
-    "editor": Identity("ann", (("team-*", "editor"),)),
-    "owner": Identity("ann", (("team-*", "owner"),)),
-    "editor of all": Identity("ann", (("*", "editor"),)),
-    "owner of all": Identity("ann", (("*", "owner"),)),
-    "another user": Identity("bob", (("*", "owner"),)),
+    "owner of another workspace": Identity("ann", {"other": "owner"}),
+    "member of the workspace": Identity("ann", {"default": "member"}),
+    "reader": Identity("ann", {"default": "reader"}),
+    "editor": Identity("ann", {"default": "editor"}),
+    "owner": Identity("ann", {"default": "owner"}),
+    "member who reads": Identity("mia"),
+    "member who owns": Identity("max"),
+    "another user": Identity("bob", admin=True),
+    **{f"admin {user}": Identity(user, admin=True) for user in ("ann", "mia", "max")},
 }
-ADMIN = "owner of all"
+MEMBERS = {"mia": "reader", "max": "owner"}
+ADMIN = "admin ann"
 
 
 class Case(NamedTuple):
@@ -77,6 +84,8 @@ class Case(NamedTuple):
 
 
 P = "/v1/projects/{project}"
+W = "/v1/workspaces/default"
+COPY = {"from": {"project": "{project}"}}
 READ = {"statements": ["SELECT * FROM note"]}
 WRITE = {"statements": ["INSERT INTO note(id) VALUES ('{unique}')"]}
 DEFINE = {"statements": ["CREATE TABLE t{unique}(id INTEGER PRIMARY KEY)"]}
@@ -92,128 +101,178 @@ CONTRACT = {"type": "object", "properties": {"note": ROWS, "task": ROWS}}
 
 # fmt: off
 TABLE = [
-    #     none bad  pub  othr read part edit own  *ed  *own
-    Case("ok   401  ok   ok   ok   ok   ok   ok   ok   ok", "GET /v1/me"),
-    Case("--   401  ok   --   ok   ok   ok   ok   ok   ok", "GET /v1/projects"),
-    Case("401  401  401  403  403  403  403  ok   403  ok", "POST /v1/projects", {"name": "team-{unique}"}),
-    Case("401  401  401  ok   403  403  403  403  403  ok", "POST /v1/projects", {"name": "other-{unique}"}),
-    Case("401  401  401  403  403  403  403  ok   403  ok", "POST /v1/projects",
-         {"name": "team-{unique}", "from": {"project": "{project}"}}),
-    Case("401  401  401  404  403  403  403  403  403  ok", "POST /v1/projects",
-         {"name": "other-{unique}", "from": {"project": "{project}"}}),
-    Case("401  401  401  404  403  403  403  403  403  ok", "POST /v1/projects",
-         {"name": "other-{unique}", "contract": "notes"}),
-    Case("401  401  401  404  403  403  403  403  403  ok", "POST /v1/projects",
-         {"name": "other-{unique}", "id": ["{earlier_creation}", 1]}),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", f"GET {P}"),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", "GET /v1/projects/name:{name}"),
-    Case("401  401  401  404  403  403  403  ok   403  ok", f"PATCH {P}", {"name": "team-{unique}"}),
-    Case("401  401  401  404  403  403  403  403  403  ok", "PATCH /v1/projects/{spare}", {"name": "other-{unique}"}),
-    Case("401  401  401  404  403  403  403  ok   403  ok", "PATCH /v1/projects/{spare}", {"public": True}),
-    Case("401  401  401  404  403  403  403  ok   403  ok", "DELETE /v1/projects/{spare}"),
+    #     none bad  pub  othr crea read part edit own  mrea mown lrea ledi adm
+    Case("ok   401  ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /v1/me"),
+    Case("401  401  401  --   --   ok   ok   ok   ok   ok   ok   403  403  ok", "GET /v1/projects"),
+    Case("401  401  401  --   --   ok   ok   ok   ok   ok   ok   403  403  ok", "GET /v1/projects?name={name}"),
+    Case("401  401  401  --   --   ok   ok   ok   ok   ok   ok   403  403  ok", f"GET {W}/projects"),
+    Case("401  401  401  403  ok   403  403  ok   ok   403  403  403  403  ok", "POST /v1/projects", {}),
+    Case("401  401  401  403  ok   403  403  ok   ok   403  403  403  403  ok", f"POST {W}/projects",
+         {"contract": "notes"}),
+    Case("401  401  401  ok   403  403  403  403  403  403  403  403  403  ok", "POST /v1/workspaces/other/projects",
+         {}),
+    Case("401  401  401  403  404  403  403  ok   ok   403  403  403  403  ok", f"POST {W}/projects", COPY),
+    Case("401  401  401  404  403  403  403  403  403  403  403  403  403  ok", "POST /v1/workspaces/other/projects",
+         COPY),
+    Case("401  401  401  403  404  403  403  ok   ok   403  403  403  403  ok", f"POST {W}/projects",
+         {"id": ["{earlier_creation}", 1]}),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"GET {P}"),
+    Case("401  401  401  404  404  ok   ok   ok   ok   ok   ok   404  404  ok", "GET /v1/projects/name:{name}"),
+    Case("401  401  401  404  404  403  403  403  ok   403  403  403  403  ok", f"PATCH {P}",
+         {"name": "team-{unique}"}),
+    Case("401  401  401  404  404  403  403  403  ok   403  ok   403  403  ok", f"PATCH {P}", {"title": "{unique}"}),
+    Case("401  401  401  404  404  403  403  403  ok   403  ok   403  403  ok", "PATCH /v1/projects/{spare}",
+         {"public": True}),
+    Case("401  401  401  404  404  403  403  403  ok   403  ok   403  403  ok", "DELETE /v1/projects/{spare}"),
 
-    #     none bad  pub  othr read part edit own  *ed  *own
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", f"GET {P}/contract"),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", f"GET {P}/tables"),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", f"GET {P}/commits"),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", f"GET {P}/db"),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", f"GET {P}/snapshot"),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", f"GET {P}/snapshots"),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", f"GET {P}/pages?from={{snapshot}}&to={{snapshot}}"),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", "GET /v1/snapshots/{project}/{snapshot}.db"),
-    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /v1/snapshots/{project}/{signed_file}"),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", f"GET {P}/export?format=ndjson"),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", f"GET {P}/search?text=harbour"),
+    #     none bad  pub  othr crea read part edit own  mrea mown lrea ledi adm
+    Case("401  401  401  404  404  403  403  403  ok   403  ok   403  403  ok", f"GET {P}/members"),
+    Case("401  401  401  404  404  403  403  403  ok   403  ok   403  403  ok", f"PUT {P}/members/{{unique}}",
+         {"role": "owner"}),
+    Case("401  401  401  404  404  403  403  403  ok   403  ok   403  403  ok", f"DELETE {P}/members/{{member}}"),
+    Case("401  401  401  404  404  403  403  403  ok   403  ok   403  403  ok", f"GET {P}/links"),
+    Case("401  401  401  404  404  403  403  403  ok   403  ok   403  403  ok", f"POST {P}/links", {"role": "editor"}),
+    Case("401  401  401  404  404  403  403  403  ok   403  ok   403  403  ok", f"DELETE {P}/links/{{link}}"),
+    Case("401  401  401  --   ok   ok   --   ok   ok   --   --   403  403  ok", "GET /v1/workspaces"),
+    Case("401  401  401  403  403  403  403  403  ok   403  403  403  403  ok", f"GET {W}"),
+    Case("401  401  401  403  403  403  403  403  ok   403  403  403  403  ok", f"PATCH {W}", {"retention_days": 9000}),
+    Case("401  401  401  403  403  403  403  403  ok   403  403  403  403  ok", f"DELETE {W}/members/{{member}}"),
 
-    #     none bad  pub  othr read part edit own  *ed  *own
-    Case("401  401  401  404  403  ok   ok   ok   ok   ok", f"POST {P}/mutations", NOTE),
-    Case("401  401  401  404  403  403  ok   ok   ok   ok", f"POST {P}/mutations", TASK),
-    Case("401  401  401  404  403  403  ok   ok   ok   ok", f"POST {P}/csv?table=note", b"text\nHarbour\n"),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", f"POST {P}/sql", READ),
-    Case("401  401  401  404  403  403  ok   ok   ok   ok", f"POST {P}/sql", WRITE),
-    Case("401  401  401  404  403  403  403  ok   403  ok", "POST /v1/projects/{spare}/sql", DEFINE),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", f"POST {P}/transactions", {"mode": "deferred"}),
-    Case("401  401  401  404  403  403  ok   ok   ok   ok", f"POST {P}/transactions", {"mode": "immediate"}),
-    Case("401  401  410  404  ok   ok   ok   ok   ok   ok", f"POST {P}/transactions/{{transaction}}/sql", READ),
-    Case("401  401  410  404  403  403  ok   ok   ok   ok", f"POST {P}/transactions/{{transaction}}/sql", WRITE),
-    Case("401  401  410  404  410  410  410  410  410  410", f"POST {P}/transactions/{{bobs_transaction}}/sql", READ),
-    Case("401  401  410  404  ok   ok   ok   ok   ok   ok", f"POST {P}/transactions/{{transaction}}/commit", {}),
-    Case("401  401  401  404  403  403  ok   ok   ok   ok", f"POST {P}/transactions/{{with_write}}/commit", {}),
-    Case("401  401  410  404  410  410  410  410  410  410", f"POST {P}/transactions/{{bobs_transaction}}/commit", {}),
-    Case("401  401  410  404  ok   ok   ok   ok   ok   ok", f"DELETE {P}/transactions/{{transaction}}"),
-    Case("401  401  410  404  410  410  410  410  410  410", f"DELETE {P}/transactions/{{bobs_transaction}}"),
+    #     none bad  pub  othr crea read part edit own  mrea mown lrea ledi adm
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"GET {P}/contract"),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"GET {P}/tables"),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"GET {P}/commits"),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"GET {P}/db"),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"GET {P}/snapshot"),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"GET {P}/snapshots"),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok",
+         f"GET {P}/pages?from={{snapshot}}&to={{snapshot}}"),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok",
+         "GET /v1/snapshots/{project}/{snapshot}.db"),
+    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok",
+         "GET /v1/snapshots/{project}/{signed_file}"),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"GET {P}/export?format=ndjson"),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"GET {P}/search?text=harbour"),
 
-    #     none bad  pub  othr read part edit own  *ed  *own
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", f"GET {P}/history"),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", f"GET {P}/diff?from=1"),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", f"GET {P}/versions"),
-    Case("401  401  401  404  403  403  ok   ok   ok   ok", f"POST {P}/versions", {"name": "v{unique}"}),
-    Case("401  401  401  404  403  403  ok   ok   ok   ok", f"PATCH {P}/versions/{{named}}", {"name": "v{unique}"}),
-    Case("401  401  401  404  403  403  ok   ok   ok   ok", f"DELETE {P}/versions/{{named}}"),
-    Case("401  401  401  404  403  403  ok   ok   ok   ok", f"POST {P}/rollback", {"to": 1}),
-    Case("401  401  401  404  403  403  ok   ok   ok   ok", f"POST {P}/merge", {"from": "{fork}"}),
-    Case("401  401  401  404  403  403  404  404  ok   ok", f"POST {P}/merge", {"from": "{hidden_fork}"}),
+    #     none bad  pub  othr crea read part edit own  mrea mown lrea ledi adm
+    Case("401  401  401  404  404  403  ok   ok   ok   403  ok   403  ok   ok", f"POST {P}/mutations", NOTE),
+    Case("401  401  401  404  404  403  403  ok   ok   403  ok   403  ok   ok", f"POST {P}/mutations", TASK),
+    Case("401  401  401  404  404  403  403  ok   ok   403  ok   403  ok   ok", f"POST {P}/csv?table=note",
+         b"text\nHarbour\n"),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"POST {P}/sql", READ),
+    Case("401  401  401  404  404  403  403  ok   ok   403  ok   403  ok   ok", f"POST {P}/sql", WRITE),
+    Case("401  401  401  404  404  403  403  403  ok   403  ok   403  403  ok", "POST /v1/projects/{spare}/sql",
+         DEFINE),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"POST {P}/transactions",
+         {"mode": "deferred"}),
+    Case("401  401  401  404  404  403  403  ok   ok   403  ok   403  ok   ok", f"POST {P}/transactions",
+         {"mode": "immediate"}),
+    Case("401  401  410  404  404  ok   ok   ok   ok   ok   ok   410  410  ok",
+         f"POST {P}/transactions/{{transaction}}/sql", READ),
+    Case("401  401  410  404  404  403  403  ok   ok   403  ok   410  410  ok",
+         f"POST {P}/transactions/{{transaction}}/sql", WRITE),
+    Case("401  401  410  404  404  410  410  410  410  410  410  410  410  410",
+         f"POST {P}/transactions/{{bobs_transaction}}/sql", READ),
+    Case("401  401  410  404  404  ok   ok   ok   ok   ok   ok   410  410  ok",
+         f"POST {P}/transactions/{{transaction}}/commit", {}),
+    Case("401  401  401  404  404  403  403  ok   ok   403  ok   403  410  ok",
+         f"POST {P}/transactions/{{with_write}}/commit", {}),
+    Case("401  401  410  404  404  410  410  410  410  410  410  410  410  410",
+         f"POST {P}/transactions/{{bobs_transaction}}/commit", {}),
+    Case("401  401  410  404  404  ok   ok   ok   ok   ok   ok   410  410  ok",
+         f"DELETE {P}/transactions/{{transaction}}"),
+    Case("401  401  410  404  404  410  410  410  410  410  410  410  410  410",
+         f"DELETE {P}/transactions/{{bobs_transaction}}"),
 
-    #     none bad  pub  othr read part edit own  *ed  *own
-    Case("401  401  401  ok   ok   ok   ok   ok   ok   ok", "GET /v1/imports"),
-    Case("401  401  401  403  403  403  403  ok   403  ok", "POST /v1/imports", {"name": "team-{unique}", "size": 512}),
-    Case("401  401  401  ok   ok   ok   ok   ok   ok   ok", "GET /v1/imports/{upload}"),
-    Case("401  401  401  404  404  404  404  404  404  404", "GET /v1/imports/{bobs_upload}"),
-    Case("401  401  401  ok   ok   ok   ok   ok   ok   ok", "PUT /v1/imports/{upload}", b"SQLite format 3\0"),
-    Case("401  401  401  404  404  404  404  404  404  404", "PUT /v1/imports/{bobs_upload}", b"SQLite format 3\0"),
-    Case("401  401  401  ok   ok   ok   ok   ok   ok   ok", "DELETE /v1/imports/{upload}"),
-    Case("401  401  401  404  404  404  404  404  404  404", "DELETE /v1/imports/{bobs_upload}"),
-    Case("401  401  401  403  403  403  403  ok   403  ok", "POST /v1/imports/{complete_upload}/finish", {}),
+    #     none bad  pub  othr crea read part edit own  mrea mown lrea ledi adm
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"GET {P}/history"),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"GET {P}/diff?from=1"),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"GET {P}/versions"),
+    Case("401  401  401  404  404  403  403  ok   ok   403  ok   403  ok   ok", f"POST {P}/versions",
+         {"name": "v{unique}"}),
+    Case("401  401  401  404  404  403  403  ok   ok   403  ok   403  ok   ok", f"PATCH {P}/versions/{{named}}",
+         {"name": "v{unique}"}),
+    Case("401  401  401  404  404  403  403  ok   ok   403  ok   403  ok   ok", f"DELETE {P}/versions/{{named}}"),
+    Case("401  401  401  404  404  403  403  ok   ok   403  ok   403  ok   ok", f"POST {P}/rollback", {"to": 1}),
+    Case("401  401  401  404  404  403  403  ok   ok   403  ok   403  404  ok", f"POST {P}/merge", {"from": "{fork}"}),
+    Case("401  401  401  404  404  403  403  404  404  403  404  403  404  409", f"POST {P}/merge",
+         {"from": "{hidden_fork}"}),
 
-    #     none bad  pub  othr read part edit own  *ed  *own
-    Case("401  401  401  --   ok   ok   ok   ok   ok   ok", "GET /v1/contracts"),
-    Case("401  401  401  404  ok   ok   ok   ok   ok   ok", "GET /v1/contracts/notes"),
-    Case("401  401  401  403  403  403  403  403  403  ok", "PUT /v1/contracts/c{unique}", CONTRACT),
-    Case("401  401  401  403  403  403  403  403  403  ok", "GET /v1/backup"),
-    Case("401  401  401  403  403  403  403  403  403  ok", "POST /v1/backup/restore",
+    #     none bad  pub  othr crea read part edit own  mrea mown lrea ledi adm
+    Case("401  401  401  ok   ok   ok   ok   ok   ok   ok   ok   403  403  ok", "GET /v1/imports"),
+    Case("401  401  401  403  ok   403  403  ok   ok   403  403  403  403  ok", "POST /v1/imports", {"size": 512}),
+    Case("401  401  401  403  ok   403  403  ok   ok   403  403  403  403  ok", f"POST {W}/imports", {"size": 512}),
+    Case("401  401  401  ok   ok   ok   ok   ok   ok   ok   ok   403  403  ok", "GET /v1/imports/{upload}"),
+    Case("401  401  401  404  404  404  404  404  404  404  404  403  403  404", "GET /v1/imports/{bobs_upload}"),
+    Case("401  401  401  ok   ok   ok   ok   ok   ok   ok   ok   403  403  ok", "PUT /v1/imports/{upload}",
+         b"SQLite format 3\0"),
+    Case("401  401  401  404  404  404  404  404  404  404  404  403  403  404", "PUT /v1/imports/{bobs_upload}",
+         b"SQLite format 3\0"),
+    Case("401  401  401  ok   ok   ok   ok   ok   ok   ok   ok   403  403  ok", "DELETE /v1/imports/{upload}"),
+    Case("401  401  401  404  404  404  404  404  404  404  404  403  403  404", "DELETE /v1/imports/{bobs_upload}"),
+    Case("401  401  401  403  ok   403  403  ok   ok   403  403  403  403  ok",
+         "POST /v1/imports/{complete_upload}/finish", {}),
+
+    #     none bad  pub  othr crea read part edit own  mrea mown lrea ledi adm
+    Case("401  401  401  ok   ok   403  403  ok   ok   403  403  403  403  ok", "GET /v1/contracts"),
+    Case("401  401  401  ok   ok   403  403  ok   ok   403  403  403  403  ok", "GET /v1/contracts/notes"),
+    Case("401  401  401  403  403  403  403  403  403  403  403  403  403  ok", "PUT /v1/contracts/c{unique}",
+         CONTRACT),
+    Case("401  401  401  403  403  403  403  403  403  403  403  403  403  ok", "GET /v1/backup"),
+    Case("401  401  401  403  403  403  403  403  403  403  403  403  403  ok", "POST /v1/backup/restore",
          {"project": "{backed_up}", "name": "team-{unique}"}),
-    Case("401  401  401  ok   ok   ok   ok   ok   ok   ok", "GET /v1/cluster"),
-    Case("401  401  401  403  403  403  403  403  403  ok", "POST /v1/cluster", {"transfer": None}),
-    Case("401  401  401  403  403  403  403  403  403  ok", "GET /metrics"),
-    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /healthz"),
-    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /readyz"),
-    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /openapi.json"),
-    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /"),
-    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /console/index.html"),
-    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /client/sharelite.js"),
-    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /demo/index.html"),
-    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /docs/index.html"),
+    Case("401  401  401  403  403  403  403  403  403  403  403  403  403  ok", "GET /v1/cluster"),
+    Case("401  401  401  403  403  403  403  403  403  403  403  403  403  ok", "POST /v1/cluster", {"transfer": None}),
+    Case("401  401  401  403  403  403  403  403  403  403  403  403  403  ok", "GET /metrics"),
+    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /healthz"),
+    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /readyz"),
+    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /openapi.json"),
+    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /"),
+    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /console/index.html"),
+    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /client/sharelite.js"),
+    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /demo/index.html"),
+    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /docs/index.html"),
 
-    #     none bad  pub  othr read part edit own  *ed  *own
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", "live hello"),
-    Case("401  401  403  404  403  ok   ok   ok   ok   ok", "live push", NOTE),
-    Case("401  401  403  404  403  403  ok   ok   ok   ok", "live push", TASK),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", "live presence", {"state": "at {unique}"}),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", "live signal", {"topic": "at {unique}"}),
-    Case("401  401  403  404  ok   ok   ok   ok   ok   ok", "live auth", {"token": "reader"}),
-    Case("401  401  403  404  403  403  403  403  403  403", "live auth", {"token": "another user"}),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", "live ping"),
+    #     none bad  pub  othr crea read part edit own  mrea mown lrea ledi adm
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", "live hello"),
+    Case("401  401  403  404  404  403  ok   ok   ok   403  ok   403  ok   ok", "live push", NOTE),
+    Case("401  401  403  404  404  403  403  ok   ok   403  ok   403  ok   ok", "live push", TASK),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", "live presence",
+         {"state": "at {unique}"}),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", "live signal",
+         {"topic": "at {unique}"}),
+    Case("401  401  403  404  404  ok   ok   ok   ok   403  403  403  403  ok", "live auth", {"token": "reader"}),
+    Case("401  401  403  404  404  403  403  403  403  403  403  403  403  403", "live auth",
+         {"token": "another user"}),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", "live ping"),
 
-    #     none bad  pub  othr read part edit own  *ed  *own
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", "sql hello"),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", "sql sql", READ),
-    Case("401  401  403  404  403  403  ok   ok   ok   ok", "sql sql", WRITE),
-    Case("401  401  403  404  403  403  403  ok   403  ok", "sql sql {spare}", DEFINE),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", "sql prepare", {"sql": "DELETE FROM note"}),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", "sql finalize", {"prepared": 1}),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", "sql begin", {"mode": "deferred"}),
-    Case("401  401  403  404  403  403  ok   ok   ok   ok", "sql begin", {"mode": "immediate"}),
-    Case("401  401  403  404  403  403  ok   ok   ok   ok", "sql commit",
+    #     none bad  pub  othr crea read part edit own  mrea mown lrea ledi adm
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", "sql hello"),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", "sql sql", READ),
+    Case("401  401  403  404  404  403  403  ok   ok   403  ok   403  ok   ok", "sql sql", WRITE),
+    Case("401  401  403  404  404  403  403  403  ok   403  ok   403  403  ok", "sql sql {spare}", DEFINE),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", "sql prepare",
+         {"sql": "DELETE FROM note"}),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", "sql finalize", {"prepared": 1}),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", "sql begin", {"mode": "deferred"}),
+    Case("401  401  403  404  404  403  403  ok   ok   403  ok   403  ok   ok", "sql begin", {"mode": "immediate"}),
+    Case("401  401  403  404  404  403  403  ok   ok   403  ok   403  403  ok", "sql commit",
          {"transaction": "{committed}", "id": ["{unique}", 1]}),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", "sql rollback"),
-    Case("401  401  400  404  ok   ok   ok   ok   ok   ok", "sql auth", {"token": "reader"}),
-    Case("401  401  400  404  400  400  400  400  400  400", "sql auth", {"token": "another user"}),
-    Case("401  401  ok   404  ok   ok   ok   ok   ok   ok", "sql ping"),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", "sql rollback"),
+    Case("401  401  400  404  404  ok   ok   ok   ok   400  400  400  400  ok", "sql auth", {"token": "reader"}),
+    Case("401  401  400  404  404  400  400  400  400  400  400  400  400  400", "sql auth", {"token": "another user"}),
+    Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", "sql ping"),
 ]
 # fmt: on
 
 #: The statuses that stand for the error codes of websockets.
-STATUSES = {"bad_request": "400", "unauthenticated": "401", "forbidden": "403", "not_found": "404"}
+STATUSES = {
+    "bad_request": "400",
+    "unauthenticated": "401",
+    "forbidden": "403",
+    "not_found": "404",
+    "foreign_client": "403",
+}
 
 
 @pytest.mark.quick
@@ -259,15 +318,17 @@ def answers(site: Site, case: Case) -> dict[str, str]:
 def answer(site: Site, case: Case, caller: str) -> str:
     """Send the request of a case. Also checks that a request that is denied changes nothing."""
     with ExitStack() as cleanup:
-        scene = Scene(site, caller == "pub", cleanup)
+        scene = Scene(site, caller, cleanup)
         kind, target, *_ = scene.fill(case.action).split()
         body = scene.fill(case.body)
-        before = scene.state() if case.expected[caller] != "ok" and kind != "GET" else None
+        token = scene.fill(CALLERS[caller])
+        is_sharing = "/members" in target or "/links" in target
+        before = scene.state(is_sharing) if case.expected[caller] != "ok" and kind != "GET" else None
         if kind in ("live", "sql"):
-            result = send_message(scene, CALLERS[caller], kind, {"type": target, **(body or {})})
+            result = send_message(scene, token, kind, {"type": target, **(body or {})})
         else:
-            result = send_request(scene, CALLERS[caller], kind, target, body)
-        assert before is None or scene.state() == before, f"the request of {caller} had an effect: {result}"
+            result = send_request(scene, token, kind, target, body)
+        assert before is None or scene.state(is_sharing) == before, f"the request of {caller} had an effect: {result}"
         return result
 
 
@@ -275,11 +336,11 @@ def send_request(scene: Scene, token: str | None, method: str, path: str, body: 
     response = scene.site.send(token, method, path, body)
     if not response.is_success:
         return str(response.status_code)
-    if method == "POST" and path.endswith(("/projects", "/transactions", "/imports")):
+    if method == "POST" and path.endswith(("/projects", "/transactions", "/imports", "/links")):
         scene.cleanup.callback(scene.site.send, token, "DELETE", location(response))
-    if (method, path) == ("GET", "/v1/projects") and scene.project not in response.text:
+    if method == "GET" and path.partition("?")[0].endswith("/projects") and scene.project not in response.text:
         return "--"
-    if (method, path) == ("GET", "/v1/contracts") and '"notes"' not in response.text:
+    if (method, path) == ("GET", "/v1/workspaces") and '"default"' not in response.text:
         return "--"
     return "ok"
 
@@ -314,11 +375,9 @@ class Site:
     def __init__(self, server: ServerThread) -> None:
         self.server = server
         self.admin("PUT", "/v1/contracts/notes", CONTRACT)
-        # Every user may read the contract of a public project, so that one has its own.
-        self.projects = {
-            False: self.create("team", contract="notes"),
-            True: self.create("team", contract=CONTRACT, public=True),
-        }
+        #: The tokens of links, by project and role.
+        self.links: dict[tuple[str, str], str] = {}
+        self.projects = {is_public: self.create(contract="notes", public=is_public) for is_public in (False, True)}
         #: Projects that a case may change or delete. They are replaced when that has happened.
         self.spares: dict[bool, Any] = {}
         self.forks: dict[tuple[str, str], str] = {}
@@ -335,21 +394,33 @@ class Site:
         assert response.is_success, response.text
         return response.json()
 
-    def create(self, prefix: str, **members: Any) -> str:
-        return str(self.admin("POST", "/v1/projects", {"name": f"{prefix}-{secrets.token_hex(8)}", **members})["id"])
+    def create(self, workspace: str = "default", **members: Any) -> str:
+        body = {"name": secrets.token_hex(8), **members}
+        project = str(self.admin("POST", f"/v1/workspaces/{workspace}/projects", body)["id"])
+        for user, role in MEMBERS.items() if workspace == "default" else ():
+            self.admin("PUT", f"/v1/projects/{project}/members/{user}", {"role": role})
+        return project
+
+    def link(self, project: str, role: str) -> str:
+        if (project, role) not in self.links:
+            self.links[project, role] = self.admin("POST", f"/v1/projects/{project}/links", {"role": role})["token"]
+        return self.links[project, role]
 
     @cached_property
     def creation(self) -> str:
         """The client id of a request that has created a private project."""
         client = secrets.token_hex(16)
-        self.create("team", id=[client, 1])
+        self.create(id=[client, 1])
         return client
 
 
 class Scene:
     """What the request of one caller refers to. Each part is created when the request names it."""
 
-    def __init__(self, site: Site, is_public: bool, cleanup: ExitStack) -> None:
+    def __init__(self, site: Site, caller: str, cleanup: ExitStack) -> None:
+        is_public = caller == "pub"
+        #: An operator who is the caller's user, to begin their transactions and imports. A visitor gets those of Ann.
+        self._admin = f"admin {TOKENS.get(CALLERS[caller] or '', TOKENS[ADMIN]).user}"
         self.site = site
         self.cleanup = cleanup
         self.project = site.projects[is_public]
@@ -368,13 +439,14 @@ class Scene:
             return {name: self.fill(each) for name, each in value.items()}
         return value
 
-    def state(self) -> tuple[Any, ...]:
+    def state(self, is_sharing: bool) -> tuple[Any, ...]:
         path = f"/v1/projects/{self.target}"
-        return self._settings(path), self.site.admin("GET", f"{path}/versions")
+        lists = ("members", "links") if is_sharing else ("versions",)
+        return self._settings(path), *[self.site.admin("GET", f"{path}/{each}") for each in lists]
 
     def _settings(self, path: str) -> tuple[Any, ...]:
         project = self.site.send(ADMIN, "GET", path).json()
-        return tuple(project.get(member) for member in ("id", "name", "public", "version"))
+        return tuple(project.get(member) for member in ("id", "name", "title", "public", "version"))
 
     @property
     def name(self) -> str:
@@ -384,10 +456,27 @@ class Scene:
     def spare(self) -> str:
         settings = self.site.spares.get(self._is_public)
         if settings is None or self._settings(f"/v1/projects/{settings[0]}") != settings:
-            settings = self._settings(f"/v1/projects/{self.site.create('team', public=self._is_public)}")
+            settings = self._settings(f"/v1/projects/{self.site.create(public=self._is_public)}")
             self.site.spares[self._is_public] = settings
         self.target = settings[0]
         return self.target
+
+    @property
+    def reader_link(self) -> str:
+        return self.site.link(self.target, "reader")
+
+    @property
+    def editor_link(self) -> str:
+        return self.site.link(self.target, "editor")
+
+    @property
+    def link(self) -> str:
+        return self._begin(f"{self._path}/links", {"role": "reader"}, ADMIN, "id")
+
+    @property
+    def member(self) -> str:
+        self.site.admin("PUT", f"{self._path}/members/{self.unique}", {"role": "reader"})
+        return self.unique
 
     @property
     def earlier_creation(self) -> str:
@@ -395,16 +484,18 @@ class Scene:
 
     @property
     def fork(self) -> str:
-        return self._fork("team")
+        return self._fork("default")
 
     @property
     def hidden_fork(self) -> str:
         return self._fork("hidden")
 
-    def _fork(self, prefix: str) -> str:
-        if (prefix, self.project) not in self.site.forks:
-            self.site.forks[prefix, self.project] = self.site.create(prefix, **{"from": {"project": self.project}})
-        return self.site.forks[prefix, self.project]
+    def _fork(self, workspace: str) -> str:
+        if (workspace, self.project) not in self.site.forks:
+            self.site.forks[workspace, self.project] = self.site.create(
+                workspace, **{"from": {"project": self.project}}
+            )
+        return self.site.forks[workspace, self.project]
 
     @property
     def snapshot(self) -> str:
@@ -430,7 +521,7 @@ class Scene:
 
     @property
     def transaction(self) -> str:
-        return self._begin(f"{self._path}/transactions", {}, ADMIN, "transaction")
+        return self._begin(f"{self._path}/transactions", {}, self._admin, "transaction")
 
     @property
     def bobs_transaction(self) -> str:
@@ -439,19 +530,21 @@ class Scene:
     @property
     def with_write(self) -> str:
         transaction = self.transaction
-        self.site.admin("POST", f"{self._path}/transactions/{transaction}/sql", self.fill(WRITE))
+        self.site.admin("POST", f"{self._path}/transactions/{transaction}/sql", self.fill(WRITE), self._admin)
         return transaction
 
     @property
     def committed(self) -> str:
         """A transaction whose commit a client repeats, because it has lost the answer."""
         transaction = self.with_write
-        self.site.admin("POST", f"{self._path}/transactions/{transaction}/commit", {"id": [self.unique, 1]})
+        self.site.admin(
+            "POST", f"{self._path}/transactions/{transaction}/commit", {"id": [self.unique, 1]}, self._admin
+        )
         return transaction
 
     @property
     def upload(self) -> str:
-        return self._begin("/v1/imports", {"name": f"team-{self.unique}", "size": len(small_file())}, ADMIN, "id")
+        return self._begin("/v1/imports", {"name": f"team-{self.unique}", "size": len(small_file())}, self._admin, "id")
 
     @property
     def bobs_upload(self) -> str:
@@ -460,7 +553,7 @@ class Scene:
     @property
     def complete_upload(self) -> str:
         upload = self.upload
-        self.site.admin("PUT", f"/v1/imports/{upload}", small_file())
+        self.site.admin("PUT", f"/v1/imports/{upload}", small_file(), self._admin)
         return upload
 
     def _begin(self, path: str, body: Any, token: str, member: str) -> str:
@@ -476,6 +569,8 @@ def small_file() -> bytes:
 
 
 async def login(token: str | None, connection: Any) -> Identity | None:
+    if token is not None and token.startswith("edit right in "):
+        return Identity("ann", edits={token.removeprefix("edit right in "): ["note"]})
     return TOKENS.get(token or "")
 
 

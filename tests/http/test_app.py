@@ -23,9 +23,8 @@ from websockets.sync.client import connect
 from websockets.typing import Origin
 
 from sharelite.access.auth import Identity, Role
-from sharelite.access.tokens import issue, load_keys
+from sharelite.access.tokens import Grants, issue, load_keys
 from sharelite.app import NoContracts, create_app
-from sharelite.common.errors import Unavailable
 from sharelite.common.logs import JsonFormatter
 from sharelite.config import Limits
 from sharelite.storage.directory_lock import DirectoryInUse
@@ -47,10 +46,15 @@ class ServerWithKeys(ServerThread):
 
     def __init__(self, folder: Path, **options: Any) -> None:
         self._ring = load_keys(key_file(folder))
-        super().__init__(folder / "data", token=self.make("root", {"*": "owner"}), keys=folder / "keys.json", **options)
+        super().__init__(folder / "data", token=self.make("root", admin=True), keys=folder / "keys.json", **options)
 
-    def make(self, user: str, projects: Mapping[str, Role], seconds: int = 600) -> str:
-        return issue(self._ring.keys["main"], "main", user, projects, seconds)
+    def make(self, user: str, projects: Mapping[str, Role] | None = None, seconds: int = 600, **grants: Any) -> str:
+        return issue(self._ring.keys["main"], "main", user, Grants(projects=dict(projects or {}), **grants), seconds)
+
+    def public_project(self) -> str:
+        project = self.project()
+        self.http.patch(f"/v1/projects/{project}", json={"public": True}).raise_for_status()
+        return project
 
     def status(self, method: str, path: str, token: str | None, **more: Any) -> int:
         headers = {} if token is None else {"authorization": f"Bearer {token}"}
@@ -84,12 +88,16 @@ def test_each_role_has_exactly_its_permissions(
 ) -> None:  # P3
     project = secured.project()
     roles: list[Role] = ["reader", "editor", "owner"]
-    tokens = [None, secured.make("eve", {"other": "owner"}), *(secured.make("ada", {project: role}) for role in roles)]
+    tokens = [
+        None,
+        secured.make("eve", workspaces={"other": "owner"}),
+        *(secured.make("ada", {project: role}) for role in roles),
+    ]
     assert [secured.status(method, f"/v1/projects/{project}{path}", token, **more) for token in tokens] == expected
 
 
 def test_responses_do_not_reveal_whether_a_private_project_exists(secured: ServerWithKeys) -> None:  # P4
-    eve = secured.make("eve", {"other": "owner"})
+    eve = secured.make("eve", workspaces={"other": "owner"})
     there = secured.project()
     not_there = "0" * 32
     for token in (eve, None):
@@ -102,33 +110,11 @@ def test_responses_do_not_reveal_whether_a_private_project_exists(secured: Serve
 
 
 def test_the_project_list_has_only_readable_projects(secured: ServerWithKeys) -> None:  # P4
-    secured.project("team-red"), secured.project("team-blue")
-    token = secured.make("ada", {"team-r*": "reader"})
+    red, _ = secured.project("team-red"), secured.project("team-blue")
+    token = secured.make("ada", {red: "reader"})
     found = httpx.get(f"{secured.url}/v1/projects", headers={"authorization": f"Bearer {token}"}).json()["projects"]
     assert [(each["name"], each["role"]) for each in found] == [("team-red", "reader")]
     assert secured.status("GET", "/v1/projects", None) == 401
-
-
-def test_projects_are_created_and_renamed_only_within_owned_names(secured: ServerWithKeys) -> None:  # P3
-    ada = secured.make("ada", {"ada-*": "owner"})
-    body = {"contract": NOTES}
-    assert secured.status("POST", "/v1/projects", ada, json={**body, "name": "ada-1"}) == 201
-    assert secured.status("POST", "/v1/projects", ada, json={**body, "name": "bob-1"}) == 403
-    found = secured.http.get("/v1/projects", params={"name": "ada-1"}).json()["projects"][0]["id"]
-    assert secured.status("PATCH", f"/v1/projects/{found}", ada, json={"name": "bob-1"}) == 403
-    assert secured.status("PATCH", f"/v1/projects/{found}", ada, json={"name": "ada-2"}) == 200
-
-
-def test_a_pattern_of_names_opens_no_project_by_its_id(tmp_path: Path) -> None:  # P2
-    patterns = [f"{digit}*" for digit in "0123456789abcdef"]
-    with ServerWithKeys(tmp_path, public=patterns) as server:
-        project = server.project("~ private ~")
-        ben = server.make("ben", dict.fromkeys(patterns, "owner"))
-        assert [server.status("GET", f"/v1/projects/{project}", token) for token in (ben, None)] == [404, 401]
-        with connect(server.address(project), compression=None) as socket:
-            ws = LiveSocket(socket)
-            ws.send("hello", protocol=1, client=ws.client, token=ben)
-            assert ws.receive()["code"] == "not_found"
 
 
 def test_no_project_is_named_like_an_id(secured: ServerWithKeys) -> None:  # P2
@@ -138,48 +124,35 @@ def test_no_project_is_named_like_an_id(secured: ServerWithKeys) -> None:  # P2
         assert (answer.status_code, "project id" in answer.json()["error"]["message"]) == (422, True)
 
 
-def test_name_variants_do_not_bypass_ownership(secured: ServerWithKeys) -> None:  # P2
-    ada = secured.make("ada", {"cafe*": "owner"})
-    body = {"name": "cafe\u0301 plan", "contract": NOTES}  # stored as caf\u00e9, not in her namespace
-    assert secured.status("POST", "/v1/projects", ada, json=body) == 403
-
-
-def test_a_token_sees_the_contracts_of_projects_that_it_may_read(secured: ServerWithKeys) -> None:  # P4
-    for version in (NOTES, {**NOTES, "title": "newer"}):
-        assert secured.http.put("/v1/contracts/secret", json=version).status_code == 201
-    assert secured.http.post("/v1/projects", json={"name": "shared", "contract": "secret"}).status_code == 201
-    eve = secured.make("eve", {"eve-*": "owner"})
-    ada = secured.make("ada", {"shared": "reader"})
-
-    def seen(token: str) -> list[str]:
-        answer = httpx.get(f"{secured.url}/v1/contracts", headers={"authorization": f"Bearer {token}"})
-        return [each["name"] for each in answer.json()["contracts"]]
-
-    assert (seen(eve), seen(ada)) == ([], ["secret"])
-    addresses = ["secret", "secret?version=2", "secret?version=1"]
-    for token, expected in ((eve, [404, 404, 404]), (ada, [200, 200, 404]), (secured.token, [200, 200, 200])):
-        assert [secured.status("GET", f"/v1/contracts/{each}", token) for each in addresses] == expected
-    assert secured.status("POST", "/v1/projects", eve, json={"name": "eve-1", "contract": "secret"}) == 404
-
-
 def test_an_address_can_name_the_project_without_revealing_hidden_ones(secured: ServerWithKeys) -> None:  # P4
     project = secured.project("Plan Ä")
     path = f"{secured.url}/v1/projects/name:plan%20%C3%84"
     assert secured.http.get(path).json()["id"] == project
     assert secured.http.post(f"{path}/mutations", json={"changes": []}).status_code == 200
-    eve = {"authorization": f"Bearer {secured.make('eve', {'other': 'owner'})}"}
+    eve = {"authorization": f"Bearer {secured.make('eve', workspaces={'other': 'owner'})}"}
     hidden, missing = (httpx.get(path.replace("plan", name), headers=eve) for name in ("plan", "plam"))
     assert (hidden.status_code, hidden.text.replace("plan", "plam")) == (404, missing.text)
 
 
-def test_contracts_and_metrics_require_the_owner_of_everything(secured: ServerWithKeys) -> None:  # P3
-    ada = secured.make("ada", {"ada-*": "owner"})
+def test_contracts_and_metrics_require_the_operator(secured: ServerWithKeys) -> None:  # P3
+    ada = secured.make("ada", workspaces={"default": "owner"})
     assert secured.status("PUT", "/v1/contracts/notes", ada, json=NOTES) == 403
     assert secured.status("GET", "/v1/contracts", ada) == 200
     assert [secured.status("GET", "/metrics", token) for token in (None, ada, secured.token)] == [401, 403, 200]
 
 
-@pytest.mark.parametrize("header", ["Bearer", "Bearer x.y.z", "Basic YTpi", "bearer " + "a" * 9000, "x"])
+@pytest.mark.parametrize(
+    "header",
+    [
+        "Bearer",
+        "Bearer x.y.z",
+        "Basic YTpi",
+        "bearer " + "a" * 8000,
+        "Bearer link.x",
+        f"Bearer link.{'a' * 32}.{'b' * 32}",
+        "x",
+    ],
+)
 def test_every_invalid_token_gets_the_same_response(secured: ServerWithKeys, header: str) -> None:  # P1
     answer = httpx.get(f"{secured.url}/v1/projects", headers={"authorization": header})
     assert (answer.status_code, answer.headers["www-authenticate"]) == (401, "Bearer")
@@ -212,7 +185,7 @@ def test_no_token_is_ever_logged_or_counted(secured: ServerWithKeys, caplog: pyt
 
 def test_a_websocket_requires_a_token_for_its_project(secured: ServerWithKeys) -> None:  # P3
     project = secured.project()
-    eve = secured.make("eve", {"other": "owner"})
+    eve = secured.make("eve", workspaces={"other": "owner"})
     for token, code in ((None, "unauthenticated"), ("x.y.z", "unauthenticated"), (eve, "not_found")):
         with connect(secured.address(project), compression=None) as socket:
             hello = {"type": "hello", "protocol": 1, "client": "a" * 32, **({"token": token} if token else {})}
@@ -259,7 +232,7 @@ def test_a_rejected_mutation_of_a_reader_includes_the_version(secured: ServerWit
 def test_a_renewed_token_without_access_ends_the_connection(secured: ServerWithKeys) -> None:  # P8
     project = secured.project()
     with secured.open(project, secured.make("ada", {project: "editor"})) as ws:
-        ws.send("auth", token=secured.make("ada", {"other": "editor"}))
+        ws.send("auth", token=secured.make("ada", workspaces={"other": "editor"}))
         assert (ws.receive()["code"], ws.closed()) == ("not_found", 1008)
 
 
@@ -311,15 +284,14 @@ def test_the_client_id_of_a_reader_who_becomes_an_editor_is_reserved(secured: Se
 
 
 def test_public_projects_are_readable_without_a_token(tmp_path: Path) -> None:  # P5
-    with ServerWithKeys(tmp_path, public=["show-*"]) as server:
-        visible = server.project("show-1")
+    with ServerWithKeys(tmp_path) as server:
+        visible = server.public_project()
         hidden = server.project("hidden")
         assert server.status("GET", f"/v1/projects/{visible}/db", None) == 200
         assert server.status("GET", f"/v1/projects/{hidden}/db", None) == 401
         assert server.status("POST", f"/v1/projects/{visible}/mutations", None, **EDIT) == 401
         server.http.patch(f"/v1/projects/{hidden}", json={"public": True})
         assert server.status("GET", f"/v1/projects/{hidden}/db", None) == 200
-        assert len(httpx.get(f"{server.url}/v1/projects").json()["projects"]) == 2
 
 
 @pytest.fixture(scope="module")
@@ -381,14 +353,14 @@ def test_local_host_names_are_accepted(site: ServerThread, host: str) -> None:  
 async def by_cookie(token: str | None, connection: HTTPConnection) -> Identity | None:
     """An application's own authentication."""
     user = connection.cookies.get("user")
-    return Identity(user, {"default": "editor"}) if user else None
+    return Identity(user, {"default": "reader"}) if user else None
 
 
 def test_a_custom_authenticator_replaces_tokens(tmp_path: Path) -> None:  # P15
     with ServerThread(tmp_path / "data", authenticate=by_cookie) as server:
         assert server.http.get("/v1/projects").status_code == 401
         answer = server.http.get("/v1/projects", headers={"cookie": "user=ada"})
-        assert answer.json() == {"projects": []}
+        assert answer.json() == {"projects": [], "next": None}
         created = server.http.post(
             "/v1/projects", json={"name": "x", "contract": NOTES}, headers={"cookie": "user=ada"}
         )
@@ -546,18 +518,16 @@ def test_shutdown_tells_clients_when_to_reconnect(tmp_path: Path) -> None:  # W5
             assert [line for line in lines if line.startswith("id")] == []
 
 
-@pytest.mark.parametrize("change", [{"public": False}, {"name": "hidden"}])
-def test_a_client_that_loses_read_access_gets_no_more_commits(tmp_path: Path, change: dict[str, Any]) -> None:  # P9
-    with ServerWithKeys(tmp_path, public=["show-*"] if "name" in change else []) as server:
-        project = server.project("show-1")
-        server.http.patch(f"/v1/projects/{project}", json={"public": "public" in change})
+def test_a_client_that_loses_read_access_gets_no_more_commits(tmp_path: Path) -> None:  # P9
+    with ServerWithKeys(tmp_path) as server:
+        project = server.public_project()
         events = httpx.stream(
             "GET", f"{server.url}/v1/projects/{project}/commits", headers={"accept": "text/event-stream"}
         )
         with anonymous(server, project) as ws, server.open(project) as owner, events as stream:
             lines = stream.iter_lines()
             assert next(lines).startswith("id: 1@")
-            server.http.patch(f"/v1/projects/{project}", json=change)
+            server.http.patch(f"/v1/projects/{project}", json={"public": False})
             assert (ws.receive()["code"], ws.closed()) == ("unauthenticated", 1008)
             owner.push("n1", text="a secret")
             assert owner.receive()["type"] == "commits"
@@ -566,8 +536,8 @@ def test_a_client_that_loses_read_access_gets_no_more_commits(tmp_path: Path, ch
 
 
 def test_visitors_with_different_addresses_do_not_share_limits(tmp_path: Path) -> None:  # W9
-    with ServerWithKeys(tmp_path, public=["show-*"], limits=Limits(sockets_per_user=1)) as server:
-        project = server.project("show-1")
+    with ServerWithKeys(tmp_path, limits=Limits(sockets_per_user=1)) as server:
+        project = server.public_project()
         for path in ("live", "sql"):
             address = f"ws://127.0.0.1:{server.port}/v1/projects/{project}/{path}"
             answers = []
@@ -580,25 +550,11 @@ def test_visitors_with_different_addresses_do_not_share_limits(tmp_path: Path) -
 
 
 def test_a_client_cannot_claim_to_be_another_sender(tmp_path: Path) -> None:  # W4
-    with ServerWithKeys(tmp_path, public=["show-*"]) as server:
-        project = server.project("show-1")
+    with ServerWithKeys(tmp_path) as server:
+        project = server.public_project()
         with server.open(project) as owner, anonymous(server, project) as visitor:
             visitor.send("signal", topic="sharelite draft", data=1, by={"user": "root", "role": "owner"})
             assert owner.receive()["by"] == {"user": "anonymous", "role": "reader"}
-
-
-def test_access_lost_by_a_partly_failed_change_ends_the_connection(
-    secured: ServerWithKeys, monkeypatch: pytest.MonkeyPatch
-) -> None:  # P9
-    async def publish(*_: object) -> None:
-        raise Unavailable("the disk is full")
-
-    project = secured.project("team-plan")
-    monkeypatch.setattr(secured.app.state.backend.catalog, "set_public", publish)
-    with secured.open(project, secured.make("ada", {"team-*": "reader"})) as ada:
-        change = {"name": "private plan", "public": False}
-        assert secured.http.patch(f"/v1/projects/{project}", json=change).status_code == 503
-        assert (ada.receive()["code"], ada.closed()) == ("not_found", 1008)
 
 
 def test_access_lost_during_the_handshake_ends_the_connection(tmp_path: Path) -> None:  # P9
@@ -610,7 +566,7 @@ def test_access_lost_during_the_handshake_ends_the_connection(tmp_path: Path) ->
 
         async def withdrawn_meanwhile(opened: Any) -> None:
             await upgrade(opened)
-            backend.sockets.update_rights(await backend.catalog.update(project, "root", public=False))
+            await backend.catalog.update(project, "root", public=False)
 
         backend.catalog.upgrade_contract = withdrawn_meanwhile
         with connect(server.address(project), compression=None) as socket:

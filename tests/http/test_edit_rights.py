@@ -1,4 +1,4 @@
-"""Partial edit rights: readers who may edit some tables, properties, or their own rows (SPEC P6, P7)."""
+"""Edit rights, which let a reader change some tables, some properties, or their own rows (SPEC P6, P7)."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Any
 
 import httpx
 import pytest
+from starlette.requests import HTTPConnection
 
 from sharelite.access.auth import Identity
 from sharelite.app import create_app
@@ -23,10 +24,16 @@ ROWS = KNOWN["rows"]
 EDITS: dict[str, list[str]] = {**KNOWN["edits"], "rita": []}
 
 
-async def authenticate(token: str | None, connection: object) -> Identity | None:
+async def authenticate(token: str | None, connection: HTTPConnection) -> Identity | None:
+    """The edit rights apply to the projects whose name begins with `plan`."""
     if token in ("boss", "ed"):
         return Identity(token, {"default": "owner" if token == "boss" else "editor"})
-    return Identity(token, (), None, (("plan*", tuple(EDITS[token])),)) if token in EDITS else None
+    record = connection.app.state.backend.catalog.projects.get(connection.path_params["project"])
+    return (
+        Identity(token, edits={record.id: EDITS[token]} if record.name.startswith("plan") else {})
+        if token in EDITS
+        else None
+    )
 
 
 @pytest.fixture(scope="module")

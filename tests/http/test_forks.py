@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from sharelite.access.auth import Identity, Role
+from sharelite.access.auth import Identity
 from sharelite.app import create_app
 from sharelite.catalog.data_verifier import Verifier
 from sharelite.config import BackupPolicy
@@ -109,19 +109,18 @@ def test_a_fork_can_be_backed_up_restored_and_verified(tmp_path: Path) -> None: 
 
 
 def test_forking_requires_read_access_and_the_right_to_create_projects(tmp_path: Path) -> None:  # H8
-    grants: dict[str, tuple[tuple[str, Role], ...]] = {
-        "ann": (("*", "owner"),),
-        "ben": (("mine-*", "owner"), ("shown", "reader")),
-        "eve": (("shown", "reader"),),
-    }
+    users = {"ann": Identity("ann", admin=True), "ben": Identity("ben", {"default": "member"}), "eve": Identity("eve")}
 
     async def login(token: str | None, request: Any) -> Identity | None:
-        return None if token is None else Identity(token, grants[token])
+        return users.get(token or "")
 
     with ServerThread(tmp_path / "data", create_app(tmp_path / "data", authenticate=login), token="ann") as server:
         created = {
             name: server.http.post("/v1/projects", json={"name": name}).json()["id"] for name in ("shown", "hidden")
         }
+
+        for user in ("ben", "eve"):
+            server.http.put(f"/v1/projects/{created['shown']}/members/{user}", json={"role": "reader"})
 
         def tried(user: str, origin: str, name: str) -> Any:
             body = {"name": name, "from": {"project": created[origin]}}

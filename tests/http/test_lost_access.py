@@ -15,7 +15,7 @@ from sharelite.access.auth import Identity
 from sharelite.config import Limits
 from tests.support.server_thread import ServerThread
 
-USERS = {"ann": Identity("ann", admin=True), "eve": Identity("eve", (("team-*", "owner"),))}
+USERS = {"ann": Identity("ann", admin=True), "eve": Identity("eve", {"default": "member"})}
 
 
 async def login(token: str | None, connection: Any) -> Identity | None:
@@ -34,6 +34,8 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
         ("PATCH", "", {"name": "team-mine", "public": True}),
         ("POST", "/mutations", {"changes": [["i", "note", ["eve"], {}]]}),
         ("POST", "/sql", {"statements": ["INSERT INTO note(id) VALUES ('eve')"]}),
+        ("PUT", "/members/eve", {"role": "owner"}),
+        ("POST", "/links", {"role": "editor"}),
         ("POST", "/versions", {"name": "eve was here"}),
         ("POST", "/transactions", {"mode": "immediate"}),
         ("POST", "/transactions", {"mode": "read_only"}),
@@ -42,7 +44,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
 def test_a_request_has_no_effect_if_its_user_lost_access_meanwhile(
     server: ServerThread, method: str, path: str, body: dict[str, Any]
 ) -> None:  # P9
-    project = server.project(f"team-{server.new_name()}")
+    project = project_of_eve(server)
     status, before = send_and_lose_access(server, project, method, path, body)
     assert status == 404
     assert server.http.get(f"/v1/projects/{project}").json() == before
@@ -50,7 +52,7 @@ def test_a_request_has_no_effect_if_its_user_lost_access_meanwhile(
 
 
 def test_a_transaction_is_not_committed_if_its_user_lost_access_meanwhile(server: ServerThread) -> None:  # P9
-    project = server.project(f"team-{server.new_name()}")
+    project = project_of_eve(server)
     eve = {"authorization": "Bearer eve"}
     transaction = server.http.post(
         f"/v1/projects/{project}/transactions", json={"mode": "immediate"}, headers=eve
@@ -63,20 +65,27 @@ def test_a_transaction_is_not_committed_if_its_user_lost_access_meanwhile(server
     assert server.http.get(f"/v1/projects/{project}").json() == before
 
 
+def project_of_eve(server: ServerThread) -> str:
+    project = server.project()
+    server.http.put(f"/v1/projects/{project}/members/eve", json={"role": "owner"}).raise_for_status()
+    return project
+
+
 def send_and_lose_access(
     server: ServerThread, project: str, method: str, path: str, body: dict[str, Any]
 ) -> tuple[int, dict[str, Any]]:
-    """Send a request as Eve, and rename the project before its body is complete.
+    """Send a request as Eve, and remove her from the project before its body is complete.
 
-    Returns the status of the response, and the project after the rename.
+    Returns the status of the response, and the project after that.
     """
     content = json.dumps(body).encode()
     headers = {"authorization": "Bearer eve", "content-type": "application/json", "content-length": str(len(content))}
     with closing(HTTPConnection("127.0.0.1", server.port, timeout=30)) as connection:
         connection.request(method, f"/v1/projects/{project}{path}", content[:5], headers)
-        renamed = server.http.patch(f"/v1/projects/{project}", json={"name": f"secret {server.new_name()}"}).json()
+        server.http.delete(f"/v1/projects/{project}/members/eve").raise_for_status()
+        before = server.http.get(f"/v1/projects/{project}").json()
         connection.send(content[5:])
-        return connection.getresponse().status, renamed
+        return connection.getresponse().status, before
 
 
 def test_requests_that_name_no_project_are_limited_too(tmp_path: Path) -> None:  # W9

@@ -62,11 +62,11 @@ def wait_for(plan: HttpProject, value: str, column: str = "body") -> None:
         time.sleep(0.05)
 
 
-async def authenticate(token: str | None, connection: object) -> Identity | None:
+async def authenticate(token: str | None, connection: Any) -> Identity | None:
     """Other tokens than `boss` name the edit right of a reader."""
     if token == "boss":
         return Identity(token, admin=True)
-    return Identity("guest", (), None, (("*", (str(token),)),))
+    return Identity("guest", edits={connection.path_params["project"]: [str(token)]})
 
 
 @pytest.fixture(scope="module")

@@ -28,7 +28,7 @@ from tests.support.waiting import wait_for
 
 async def login(token: str | None, connection: Any) -> Identity | None:
     if token == "leaving":
-        return Identity(token, (("*", "reader"),), time.time() + 10)
+        return Identity(token, {"default": "reader"}, expires=time.time() + 10)
     return Identity(token, admin=True) if token == "ann" else None
 
 
@@ -212,7 +212,7 @@ def test_a_signature_expires_and_belongs_to_one_key() -> None:  # I7, I8
     signer = Signer(b"k" * 32)
     now = 1_800_000_001.0
     signature = signer.sign("p", "f", now, None)
-    assert signer.check("p", "f", signature, now + 600) == 1_800_000_900
+    assert signer.check("p", "f", signature, now + 600).expires == 1_800_000_900
     assert signer.sign("p", "f", now + 1, now + 86_400) == signature
     for project, text, later in (("q", signature, 0), ("p", signature, 900), ("p", "x" + signature, 0)):
         with pytest.raises(SignatureInvalid):

@@ -69,12 +69,12 @@ class SqlSocket:
 
 
 @contextmanager
-def sql_socket(server: ServerThread | RunningServer, project: str) -> Iterator[SqlSocket]:
+def sql_socket(server: ServerThread | RunningServer, project: str, token: str = "") -> Iterator[SqlSocket]:
     """A connection that has received its welcome."""
     with connect(f"ws://127.0.0.1:{server.port}/v1/projects/{project}/sql", compression=None, max_size=None) as socket:
         opened = SqlSocket(socket)
-        token = {"token": server.token} if isinstance(server, ServerThread) and server.token else {}
-        socket.send(json.dumps({"type": "hello", "protocol": 1, **token}))
+        token = token or (server.token if isinstance(server, ServerThread) else "")
+        socket.send(json.dumps({"type": "hello", "protocol": 1, **({"token": token} if token else {})}))
         opened.welcome = opened.receive()
         assert opened.welcome["type"] == "welcome", opened.welcome
         yield opened

@@ -15,6 +15,7 @@ from sharelite.service.download_access import DownloadAccess, SignedAccess
 from sharelite.service.history_access import HistoryAccess
 from sharelite.service.permissions import ProjectAction
 from sharelite.service.project_access import ProjectAccess
+from sharelite.service.sharing_access import SharingAccess
 from sharelite.service.sql_access import SqlAccess
 from sharelite.sql.sql_requests import SqlRequest
 from sharelite.transfer.csv.csv_import import CsvOptions
@@ -35,7 +36,9 @@ READS: list[Action] = [
 WRITES: list[Action] = [
     lambda access: access.mutate(Mutation("eve", Edit(()))),
     lambda access: access.import_csv(b"id\na\n", CsvOptions("note")),
-    lambda access: access.update(None, public=True),
+    lambda access: access.update(public=True),
+    lambda access: SharingAccess(access).put_member("eve", "owner", None),
+    lambda access: SharingAccess(access).create_link("editor", None),
     lambda access: access.delete(),
     lambda access: SqlAccess(access).run(SqlRequest((Statement("DELETE FROM note"),))),
     lambda access: HistoryAccess(access).name_version("mine", None),
@@ -57,15 +60,17 @@ async def expect(error: type[Exception], access: ProjectAccess, actions: list[Ac
 
 def test_a_reader_who_has_found_a_project_cannot_change_it(tmp_path: Path) -> None:  # P3
     async def scenario(app: Sharelite) -> None:
-        await expect(Forbidden, await find(app, Identity("eve", (("Plan *", "reader"),))), WRITES)
+        await expect(Forbidden, await find(app, Identity("eve", {"default": "reader"})), WRITES)
 
     run(tmp_path, scenario)
 
 
 def test_each_action_needs_the_rights_of_its_moment(tmp_path: Path) -> None:  # P9
     async def scenario(app: Sharelite) -> None:
-        access = await find(app, Identity("eve", (("Plan *", "owner"),)))
-        await access.services.catalog.update(access.id, "ann", name="Secret")
+        sharing = SharingAccess(await find(app, Identity("ann", admin=True)))
+        await sharing.put_member("eve", "owner", None)
+        access = await find(app, Identity("eve"))
+        await sharing.remove_member("eve")
         await expect(NotFound, access, READS + WRITES)
 
     run(tmp_path, scenario)
@@ -73,7 +78,7 @@ def test_each_action_needs_the_rights_of_its_moment(tmp_path: Path) -> None:  # 
 
 def test_a_signed_url_allows_nothing_but_its_snapshot(tmp_path: Path) -> None:  # P3
     async def scenario(app: Sharelite) -> None:
-        access = await find(app, Identity("eve", (("Plan *", "owner"),)))
+        access = await find(app, Identity("eve", {"default": "owner"}))
         await expect(Forbidden, SignedAccess(access.services, access.record, 2**40), READS + WRITES)
 
     run(tmp_path, scenario)
