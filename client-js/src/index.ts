@@ -18,6 +18,8 @@ export { createUndoManager } from './undo/undo.js';
 export type * from './history/history-api.js';
 export { createHistory } from './history/history.js';
 export { showPastVersion } from './history/past-version.js';
+export type * from './projects/projects-api.js';
+export { createProjects } from './projects/projects.js';
 export type * from './search/search-api.js';
 export { createSearch } from './search/search.js';
 export { openStoreOn } from './store/open-store.js';

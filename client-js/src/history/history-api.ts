@@ -131,7 +131,7 @@ export interface History {
   row(table: string, key: Value[], options?: PageOptions & { property?: string }): Promise<Page<RowCommit>>;
   /**
    * Creates a new project from a version number or a named version, by default from the current version. Resolves to
-   * its id.
+   * its id. `fork` of `createProjects` has more options.
    */
   fork(name: string, version?: number | string): Promise<string>;
   /** Restores all rows of a version, given by its number or name, with a new commit. */

@@ -3,7 +3,8 @@ import type { Value } from '../api.js';
 import { decodeChange, encodeKey, type WireChange } from '../capture/wire.js';
 import type { Change, Row } from '../core/core-types.js';
 import { type Cell, Real } from '../engine/types.js';
-import { Http, once } from '../sync/http.js';
+import { projectsOn } from '../projects/projects.js';
+import { Http, once, withQuery } from '../sync/http.js';
 import { createPlatform, type Platform } from '../sync/platform.js';
 import type {
   History,
@@ -101,14 +102,8 @@ class ServerHistory implements History {
   }
 
   async fork(name: string, version?: number | string): Promise<string> {
-    const from = { project: await this.project(), ...(version === undefined ? {} : { version }) };
-    const created = await this.http.request(
-      'POST',
-      '/projects',
-      (response) => response.json() as Promise<{ id: string }>,
-      JSON.stringify({ name, from }),
-    );
-    return created.id;
+    const options = version === undefined ? { name } : { name, version };
+    return (await projectsOn(this.http, this.platform).fork(await this.project(), options)).id;
   }
 
   rollback(to: number | string, options: RollbackOptions = {}): Promise<RollbackResult> {
@@ -134,22 +129,11 @@ class ServerHistory implements History {
   }
 
   private get<T>(path: string, query: Record<string, string | number | undefined> = {}): Promise<T> {
-    const entries = Object.entries(query).flatMap(([name, value]) =>
-      value === undefined ? [] : [[name, String(value)]],
-    );
-    return this.request('GET', entries.length ? `${path}?${new URLSearchParams(entries).toString()}` : path);
+    return this.request('GET', withQuery(path, query));
   }
 
   private async request<T>(method: string, path: string, body?: unknown): Promise<T> {
-    const project = encodeURIComponent(await this.project());
-    const read = (response: Response): Promise<T> =>
-      response.status === 204 ? Promise.resolve(undefined as T) : (response.json() as Promise<T>);
-    return this.http.request(
-      method,
-      `/projects/${project}/${path}`,
-      read,
-      body === undefined ? undefined : JSON.stringify(body),
-    );
+    return this.http.json(method, `/projects/${encodeURIComponent(await this.project())}/${path}`, body);
   }
 }
 

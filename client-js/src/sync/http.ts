@@ -16,6 +16,9 @@ type Json = Record<string, unknown>;
 /** Milliseconds after which another cluster node is tried, if there is one. */
 const FAILOVER_TIMEOUT_MS = 10_000;
 
+/** The workspace of names and requests that do not give one. */
+export const DEFAULT_WORKSPACE = 'default';
+
 /** A project's whole database, and the user who has downloaded it. */
 export interface ProjectFile {
   project: string;
@@ -46,18 +49,17 @@ export class Http {
     const name = project.slice('name:'.length);
     const found = await this.byName(name);
     if (found !== undefined) return found;
-    if (contract === undefined)
-      throw new StoreError('not_found', `there is no project ${name}; pass \`contract\` to create it`);
+    if (contract === undefined) throw unknownName(name, 'pass `contract` to create it');
     return this.create(name, contract);
   }
 
   /** The identity of a project's log. */
   async epoch(project: string): Promise<string> {
-    return (await this.request('GET', `/projects/${encodeURIComponent(project)}/snapshot`, json)).epoch as string;
+    return (await this.json<{ epoch: string }>('GET', `/projects/${encodeURIComponent(project)}/snapshot`)).epoch;
   }
 
   async contractHash(project: string): Promise<string> {
-    return (await this.request('GET', `/projects/${encodeURIComponent(project)}/tables`, json)).contract as string;
+    return (await this.json<{ contract: string }>('GET', `/projects/${encodeURIComponent(project)}/tables`)).contract;
   }
 
   /** Loads the whole database. The file contains its version; the header only repeats it. */
@@ -78,28 +80,32 @@ export class Http {
     return { kind, version: Number(result.version), skipped: skippedOf(result.skipped ?? []) };
   }
 
-  private async byName(name: string): Promise<string | undefined> {
-    const { projects } = (await this.request('GET', `/projects?name=${encodeURIComponent(name)}`, json)) as {
-      projects: { id: string }[];
-    };
+  private async byName(fullName: string): Promise<string | undefined> {
+    const { path, name } = splitName(fullName);
+    const { projects } = await this.json<{ projects: { id: string }[] }>('GET', withQuery(path, { name }));
     return projects[0]?.id;
   }
 
-  private async create(name: string, contract: NonNullable<OpenOptions['contract']>): Promise<string> {
+  private async create(fullName: string, contract: NonNullable<OpenOptions['contract']>): Promise<string> {
+    const { path, name } = splitName(fullName);
     try {
-      return (await this.request('POST', '/projects', json, JSON.stringify({ name, contract }))).id as string;
+      return (await this.json<{ id: string }>('POST', path, { name, contract })).id;
     } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
       // Another client may have created the project in the meantime.
-      const created =
-        error instanceof StoreError && error.code === 'already_exists' ? await this.byName(name) : undefined;
+      const created = error.code === 'already_exists' ? await this.byName(fullName) : undefined;
       if (created !== undefined) return created;
-      if (error instanceof StoreError && error.code === 'forbidden')
-        throw new StoreError(
-          'not_found',
-          `project ${name} does not exist or you cannot read it, and you cannot create projects`,
-        );
-      throw error;
+      if (error.code === 'already_exists')
+        throw unknownName(fullName, 'the name is taken, so ask its owner for access');
+      throw error.code === 'forbidden' ? unknownName(fullName, 'you cannot create projects in its workspace') : error;
     }
+  }
+
+  /** Sends and receives JSON. A response without content gives undefined. */
+  json<T>(method: string, path: string, body?: unknown): Promise<T> {
+    const read = async (response: Response): Promise<T> =>
+      (response.status === 204 ? undefined : await response.json()) as T;
+    return this.request(method, path, read, body === undefined ? null : JSON.stringify(body));
   }
 
   /** The connection may also break while the response is read. */
@@ -136,6 +142,30 @@ export class Http {
       }
     }
   }
+}
+
+/** For `acme/Plan`: the path of the projects in `acme`, and `Plan`. */
+function splitName(fullName: string): { path: string; name: string } {
+  const slash = fullName.indexOf('/');
+  const workspace = slash < 0 ? DEFAULT_WORKSPACE : fullName.slice(0, slash);
+  return { path: `/workspaces/${pathSegment(workspace)}/projects`, name: fullName.slice(slash + 1) };
+}
+
+function unknownName(name: string, advice: string): StoreError {
+  const message = `there is no project ${name} among yours; ${advice}. To open a public project or a link, use its id.`;
+  return new StoreError('not_found', message);
+}
+
+/** Throws StoreError for texts that would change the meaning of a path: `members/..` is the project itself. */
+export function pathSegment(text: string): string {
+  if (/^\.{0,2}$/.test(text)) throw new StoreError('invalid', `"${text}" is not a valid id or name`);
+  return encodeURIComponent(text);
+}
+
+/** Omits parameters that are undefined. */
+export function withQuery(path: string, query: Record<string, string | number | undefined>): string {
+  const entries = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [[name, `${value}`]]));
+  return entries.length ? `${path}?${new URLSearchParams(entries).toString()}` : path;
 }
 
 /** Caches the result of a request that is sent when it is first needed. After a failure, the next call tries again. */

@@ -312,7 +312,7 @@ export class FakeServer {
     if (path === `/v1/projects/${this.project}/tables`)
       return Response.json({ contract: this.db.get('SELECT contract_hash FROM _sharelite WHERE id=2')![0] });
     if (path === '/v1/me') return new Response(this.rights['sharelite-rights']);
-    if (path === '/v1/projects' && init.method === 'GET')
+    if (path === '/v1/workspaces/default/projects' && init.method === 'GET')
       return Response.json({
         projects: [{ id: this.project, name: 'My scene' }].filter(
           ({ name }) => name.toLowerCase() === searchParams.get('name')?.toLowerCase(),

@@ -1,6 +1,7 @@
 /** A real server process with its own directory and port. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { createHmac, randomBytes } from 'node:crypto';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,6 +16,8 @@ export class ServerProcess {
   url = '';
   private readonly folder = mkdtempSync(join(tmpdir(), 'sharelite-'));
   private readonly data = join(this.folder, 'data');
+  private readonly secret = randomBytes(32);
+  private readonly loginArgs: string[] = [];
   private port = 0;
   private process: ChildProcess | undefined;
   private output = '';
@@ -24,11 +27,31 @@ export class ServerProcess {
   /** `backups` enables continuous backups. */
   constructor(private readonly backups = false) {}
 
+  /** Makes the server require tokens, and give each user a personal workspace. Call it before `start`. */
+  withLogin(): this {
+    const keys = join(this.folder, 'keys.json');
+    const key = { kid: 'main', alg: 'HS256', secret: this.secret.toString('base64url') };
+    writeFileSync(keys, JSON.stringify({ keys: [key] }), { mode: 0o600 });
+    this.loginArgs.push('--keys', keys, '--personal-workspaces');
+    return this;
+  }
+
+  /** A token for a server `withLogin`. */
+  token(sub: string, claims: object = {}): string {
+    const content = [
+      { alg: 'HS256', kid: 'main' },
+      { sub, exp: Math.floor(Date.now() / 1000) + 3600, ...claims },
+    ]
+      .map((part) => Buffer.from(JSON.stringify(part)).toString('base64url'))
+      .join('.');
+    return `${content}.${createHmac('sha256', this.secret).update(content).digest('base64url')}`;
+  }
+
   async start(): Promise<this> {
     this.port ||= await freePort();
     this.url = `http://127.0.0.1:${this.port}`;
     const backupArgs = this.backups ? ['--backup', join(this.folder, 'kept')] : [];
-    const server = spawn(COMMAND, ['serve', this.data, '--port', String(this.port), ...backupArgs], {
+    const server = spawn(COMMAND, ['serve', this.data, '--port', String(this.port), ...backupArgs, ...this.loginArgs], {
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     for (const stream of [server.stdout, server.stderr])

@@ -24,7 +24,7 @@ describe('opening', () => {
   it('loads the file, then sends `hello` with its version', async () => {
     const server = createServer();
     const store = await connectStore(server, { project: 'name:my Scene' });
-    expect(server.requests).toEqual(['GET /v1/projects', `GET /v1/projects/${PROJECT}/db`]);
+    expect(server.requests).toEqual(['GET /v1/workspaces/default/projects', `GET /v1/projects/${PROJECT}/db`]);
     expect(hellos(server)).toEqual([
       {
         type: 'hello',

@@ -1,0 +1,4 @@
+/** Lists, creates and shares projects. This entry point does not load SQLite. */
+export { StoreError } from '../errors.js';
+export type * from './projects-api.js';
+export { createProjects } from './projects.js';

@@ -1,0 +1,190 @@
+/** The public API for projects, their members and their links. */
+import type { OpenOptions } from '../api.js';
+
+/** Which server, and as which user; the same options as for `openStore`. */
+export type ProjectsOptions = Pick<OpenOptions, 'url' | 'token'>;
+
+/** What a user may do in a project. Owners also share, rename and delete it. */
+export type Role = 'reader' | 'editor' | 'owner';
+
+/** The user that you are authenticated as. */
+export interface CurrentUser {
+  /** null without a token. */
+  user: string | null;
+  /** The display name. */
+  name: string | null;
+  /** Whether the user operates the server. */
+  admin: boolean;
+  /** The user's roles by workspace. `member` opens no project, but allows creating some. */
+  workspaces: Record<string, Role | 'member'>;
+  /** The user's own workspace, if the server gives one to each user. */
+  personalWorkspace: string | null;
+  /** Whether the user can create projects in at least one workspace. */
+  canCreate: boolean;
+}
+
+/** A project as you see it. Times are in milliseconds since 1970. */
+export interface Project {
+  id: string;
+  workspace: string;
+  /** Its name if it has no title; empty if it has neither. */
+  title: string;
+  name: string | null;
+  meta: Record<string, unknown>;
+  /** The name of its contract; null if it has a contract of its own. */
+  contract: string | null;
+  /** Whether everyone who knows the id can read it. */
+  public: boolean;
+  created: number;
+  /** Its creator; null if you see it through a link, or because it is public. */
+  by: string | null;
+  /** Your role. */
+  role: Role | null;
+  /** The number of open connections, and their users. */
+  connections: number;
+  users: string[];
+  /** Why its files cannot be read. `version`, `size` and `updated` are then null. */
+  problem: string | null;
+  version: number | null;
+  /** In bytes. */
+  size: number | null;
+  updated: number | null;
+  /** Whether it uses an older version of its contract. */
+  outdated: boolean;
+}
+
+/** Which projects to list. */
+export interface ListOptions {
+  /** Without it, you get your projects in all workspaces, including those that are shared with you. */
+  workspace?: string | undefined;
+  /** A part of the title, in any case. */
+  search?: string | undefined;
+  /** A minus reverses the order. Default `created`. */
+  sort?: 'created' | '-created' | 'title' | '-title' | undefined;
+  /** Projects per page, at most 200. Default 100. */
+  limit?: number | undefined;
+  /** `next` of the previous page. */
+  after?: string | undefined;
+}
+
+/** One page of projects. */
+export interface ProjectPage {
+  projects: Project[];
+  /** Pass it as `after` to get the next page; undefined on the last one. */
+  next: string | undefined;
+}
+
+/** What an owner can change. Properties that you omit stay as they are. */
+export interface ProjectSettings {
+  /** Any text. It need not be unique. */
+  title?: string;
+  /** Unique in the workspace, to open the project as `name:acme/Plan`. null: it has no name. */
+  name?: string | null;
+  /** Up to 16 KiB of JSON for your lists, such as tags. Replaces all metadata. */
+  meta?: Record<string, unknown>;
+  /** Whether everyone who knows the id can read the project. */
+  public?: boolean;
+}
+
+/** A project to create. */
+export interface NewProject extends ProjectSettings {
+  /** Default: your personal workspace if you have one, otherwise `default`. */
+  workspace?: string;
+  /** The name of a contract on the server, or a contract document. Without one, create tables with SQL. */
+  contract?: OpenOptions['contract'];
+  /**
+   * Identifies this request, not the project: a UUID or 32 hexadecimal digits. If you repeat a call with the same id,
+   * you get the project of the first attempt. Default: a new one for each call.
+   */
+  id?: string;
+}
+
+/** A copy to create. It inherits the contract and the rows, but no members, links or `public`. */
+export interface ForkOptions extends Omit<NewProject, 'contract'> {
+  /**
+   * Default: the workspace of the origin if you can create projects there, otherwise as for `create`. Only a copy in
+   * the same workspace can be merged.
+   */
+  workspace?: string;
+  /** A version number or a named version. Default: the current version. */
+  version?: number | string;
+}
+
+/** A user with a role in a project. */
+export interface Member {
+  /** The `sub` of their token. */
+  user: string;
+  /** The display name. */
+  name: string | null;
+  role: Role;
+  /** When `by` gave the role, in milliseconds since 1970. */
+  created: number;
+  by: string;
+}
+
+/** The members of a project, for its owners. Users whose token grants the project have access too. */
+export interface Members {
+  /** All members. */
+  list(): Promise<Member[]>;
+  /** Adds a member, or changes their role. `name` is shown in the list of members. */
+  set(user: string, member: { role: Role; name?: string | null | undefined }): Promise<Member>;
+  /** Removes a member and revokes the links that they created. Every member can remove themselves. */
+  remove(user: string): Promise<void>;
+}
+
+/** A secret that gives a role in one project. Times are in milliseconds since 1970. */
+export interface Link {
+  id: string;
+  role: Exclude<Role, 'owner'>;
+  created: number;
+  by: string;
+  expires: number | null;
+}
+
+/** A link to create. Without `expires`, it works until you revoke it. */
+export interface NewLink {
+  role: Link['role'];
+  /** In milliseconds since 1970. */
+  expires?: number | undefined;
+}
+
+/** A new link with its secret. */
+export interface CreatedLink extends Link {
+  /** Pass it as `token` to open the project. The server does not store it, so you get it only once. */
+  token: string;
+}
+
+/** The links of a project, for its owners. */
+export interface Links {
+  /** All links, including expired ones, without their tokens. */
+  list(): Promise<Link[]>;
+  /** Creates a link. */
+  create(link: NewLink): Promise<CreatedLink>;
+  /** Revokes a link. Its visitors lose access within a second. */
+  revoke(id: string): Promise<void>;
+}
+
+/**
+ * The projects on a server (`createProjects`). `project` is an id, or `name:acme/Plan`. Calls reject with StoreError if
+ * they fail.
+ */
+export interface Projects {
+  /** The current user, and where they can create projects. */
+  me(): Promise<CurrentUser>;
+  /** One page of the projects that you can open. Links and `public` put no project in this list. */
+  list(options?: ListOptions): Promise<ProjectPage>;
+  /** One project. */
+  get(project: string): Promise<Project>;
+  /** Creates a project. You become its owner. */
+  create(options?: NewProject): Promise<Project>;
+  /** Copies a project that you can read, such as a template. You become the owner of the copy. */
+  fork(project: string, options?: ForkOptions): Promise<Project>;
+  /** Changes the title, name or metadata of a project, or whether it is public. */
+  update(project: string, settings: ProjectSettings): Promise<Project>;
+  /** Deletes a project and its history. */
+  remove(project: string): Promise<void>;
+  /** The members of a project. */
+  members(project: string): Members;
+  /** The links of a project. */
+  links(project: string): Links;
+}

@@ -1,0 +1,78 @@
+/** Projects, members and links over HTTP. */
+import { DEFAULT_WORKSPACE, Http, pathSegment, withQuery } from '../sync/http.js';
+import { createPlatform, type Platform } from '../sync/platform.js';
+import type {
+  CurrentUser,
+  ForkOptions,
+  Link,
+  Member,
+  NewProject,
+  Project,
+  Projects,
+  ProjectsOptions,
+} from './projects-api.js';
+
+type WireUser = Omit<CurrentUser, 'personalWorkspace' | 'canCreate'> & {
+  personal_workspace: string | null;
+  can_create: boolean;
+};
+type Origin = { project: string; version: ForkOptions['version'] };
+
+/** Gives access to the projects on a server, and to their members and links. */
+export function createProjects(options: ProjectsOptions = {}, overrides: Partial<Platform> = {}): Projects {
+  const platform = createPlatform(overrides);
+  return projectsOn(new Http(options, platform), platform);
+}
+
+export function projectsOn(http: Http, { randomHex }: Pick<Platform, 'randomHex'>): Projects {
+  async function request<T>(method: string, project: string, path = '', body?: unknown): Promise<T> {
+    return http.json(method, `/projects/${pathSegment(await http.project({ project }))}${path}`, body);
+  }
+
+  async function me(): Promise<CurrentUser> {
+    const { personal_workspace, can_create, ...user } = await http.json<WireUser>('GET', '/me');
+    return { ...user, personalWorkspace: personal_workspace, canCreate: can_create };
+  }
+
+  async function defaultWorkspace(origin: Origin | undefined): Promise<string> {
+    const [user, source] = await Promise.all([me(), origin && request<Project>('GET', origin.project)]);
+    if (source !== undefined && canCreateIn(user, source.workspace)) return source.workspace;
+    return user.personalWorkspace ?? DEFAULT_WORKSPACE;
+  }
+
+  async function create({ workspace, id = randomHex(32), ...settings }: NewProject, from?: Origin): Promise<Project> {
+    const path = `/workspaces/${pathSegment(workspace ?? (await defaultWorkspace(from)))}/projects`;
+    // The id makes retries safe, also if another cluster node has to be asked.
+    return http.json('POST', path, { ...settings, from, id: [id.replaceAll('-', '').toLowerCase(), 1] });
+  }
+
+  return {
+    me,
+    async list({ workspace, search, sort, limit, after } = {}) {
+      const path = workspace === undefined ? '/projects' : `/workspaces/${pathSegment(workspace)}/projects`;
+      const query = { q: search || undefined, sort, limit, after };
+      const page = await http.json<{ projects: Project[]; next: string | null }>('GET', withQuery(path, query));
+      return { projects: page.projects, next: page.next ?? undefined };
+    },
+    get: (project) => request('GET', project),
+    create: (settings = {}) => create(settings),
+    fork: async (project, { version, ...settings } = {}) =>
+      create(settings, { project: await http.project({ project }), version }),
+    update: (project, settings) => request('PATCH', project, '', settings),
+    remove: (project) => request('DELETE', project),
+    members: (project) => ({
+      list: async () => (await request<{ members: Member[] }>('GET', project, '/members')).members,
+      set: async (user, { role, name }) => request('PUT', project, `/members/${pathSegment(user)}`, { role, name }),
+      remove: async (user) => request('DELETE', project, `/members/${pathSegment(user)}`),
+    }),
+    links: (project) => ({
+      list: async () => (await request<{ links: Link[] }>('GET', project, '/links')).links,
+      create: ({ role, expires }) => request('POST', project, '/links', { role, expires }),
+      revoke: async (id) => request('DELETE', project, `/links/${pathSegment(id)}`),
+    }),
+  };
+}
+
+function canCreateIn({ admin, workspaces }: CurrentUser, workspace: string): boolean {
+  return admin || (Object.hasOwn(workspaces, workspace) && workspaces[workspace] !== 'reader');
+}
