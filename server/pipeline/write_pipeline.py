@@ -6,7 +6,7 @@ Everything in between happens here, on one worker thread at a time.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol, TypeVar
 
 import apsw
@@ -39,7 +39,7 @@ T = TypeVar("T")
 class InThread(Protocol):
     """Runs a function on a worker thread, and does not return or raise before the function has."""
 
-    def __call__(self, function: Callable[..., T], /, *args: object) -> Awaitable[T]: ...
+    def __call__(self, function: Callable[..., T], /, *args: object) -> Coroutine[Any, Any, T]: ...
 
 
 class BatchResult(Struct, frozen=True):
