@@ -23,9 +23,8 @@ from .common import cpu_seconds
 from .figure import Bench, Figure, quantile
 from .raw import BlockingWebSocket, new_client, push
 from .sequential import latencies, medians
-from .throughput import load, open_writers
+from .throughput import PROJECTS, edit_figures, load, open_writers
 
-PROJECTS = 20
 IN_FLIGHT = 3
 WRITES = PROJECTS * IN_FLIGHT
 FAILOVERS = 10
@@ -51,6 +50,7 @@ def measure(bench: Bench) -> list[Figure]:
         return [
             *latency_figures(bench, cluster, baseline),
             *throughput_figures(bench, cluster, baseline),
+            *edit_figures(bench, cluster.leader(), lambda: cluster_seconds(cluster)),
             *recovery_figures(cluster),
             *join_figures(cluster, JOINING_MB_FULL if bench.full else JOINING_MB),
         ]

@@ -10,25 +10,39 @@ from __future__ import annotations
 
 import argparse
 import itertools
+import os
 import statistics
 import subprocess
 import tempfile
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing
+from functools import cache, partial
 from pathlib import Path
+from typing import NamedTuple
+from unittest.mock import patch
 
+import uvloop
 from rich.console import Console
 from rich.progress import track
 from rich.table import Table
 
+from sharelite.project.write_queue import GATHER_SECONDS
+from tests.support.cluster_processes import cluster_processes
 from tests.support.server_process import ROOT, RunningServer
 
 from . import common, sql
 from .raw import BlockingWebSocket, new_client, push
+from .throughput import PROJECTS, edit_one_by_one
 
 #: Runs one round on a project, and returns the number of operations.
 Workload = Callable[[RunningServer, str], int]
 OPERATIONS = 100
+#: The workload with one edit in flight in each of many projects, and the edits of each project in a round.
+MANY_PROJECTS = f"edit-{PROJECTS}-projects"
+EDITS = 20
+#: The prefix that runs a workload on a cluster of three nodes.
+CLUSTER = "cluster:"
 numbers = itertools.count(1)
 
 
@@ -90,34 +104,67 @@ WORKLOADS: dict[str, Workload] = {
 }
 
 
-def measure(workload: Workload, server: RunningServer, project: str) -> float:
+class Target(NamedTuple):
+    """The server that receives the work, and all servers whose processor time counts."""
+
+    server: RunningServer
+    nodes: Sequence[RunningServer]
+
+
+def start(stack: ExitStack, folder: Path, in_cluster: bool) -> Target:
+    folder.mkdir()
+    if in_cluster:
+        cluster = stack.enter_context(cluster_processes(folder))
+        return Target(cluster.leader(), cluster.running())
+    server = stack.enter_context(RunningServer(folder / "data"))
+    return Target(server, [server])
+
+
+def prepare(name: str, server: RunningServer) -> Callable[[], int]:
+    """Create the projects of a workload. The result runs one round and returns the number of operations."""
+    if name == MANY_PROJECTS:
+        projects = [common.project(server, f"{name} {number}") for number in range(PROJECTS)]
+        return lambda: uvloop.run(edit_one_by_one(server, projects, EDITS))
+    return partial(WORKLOADS[name], server, common.project(server, name))
+
+
+def measure(run: Callable[[], int], nodes: Sequence[RunningServer]) -> float:
     """Microseconds of processor time for one operation, child processes included."""
-    before = common.cpu_seconds_with_children(server.pid)
-    count = workload(server, project)
-    return 1e6 * (common.cpu_seconds_with_children(server.pid) - before) / count
+    before = sum(common.cpu_seconds_with_children(node.pid) for node in nodes)
+    count = run()
+    if len(nodes) > 1:
+        time.sleep(2 * GATHER_SECONDS)  # the followers apply the last entries
+    return 1e6 * (sum(common.cpu_seconds_with_children(node.pid) for node in nodes) - before) / count
 
 
 def main() -> None:
+    names = [*WORKLOADS, MANY_PROJECTS]
+    choices = f"{', '.join(names)}; with the prefix {CLUSTER} on three nodes"
     parser = argparse.ArgumentParser(prog="python -m bench.compare", description=__doc__.splitlines()[0])
     parser.add_argument("commit")
-    parser.add_argument("workloads", nargs="*", metavar="workload", help=f"only these: {', '.join(WORKLOADS)}")
+    parser.add_argument("workloads", nargs="*", metavar="workload", help=f"only these: {choices}")
     parser.add_argument("--rounds", type=int, default=21)
     options = parser.parse_intermixed_args()
-    if unknown := set(options.workloads) - set(WORKLOADS):
-        parser.error(f"unknown workload {', '.join(sorted(unknown))}; choose from {', '.join(WORKLOADS)}")
+    if unknown := [name for name in options.workloads if name.removeprefix(CLUSTER) not in names]:
+        parser.error(f"unknown workload {', '.join(unknown)}; choose from {choices}")
     table = Table("workload", f"{options.commit}, µs", "checkout, µs", "ratio", "quartiles")
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="sharelite-bench-")))
         (source := folder / "source").mkdir()
         archive = ["git", "archive", "--prefix=sharelite/", f"{options.commit}:server"]
         subprocess.run(["tar", "x"], input=subprocess.check_output(archive, cwd=ROOT), cwd=source, check=True)
-        old = stack.enter_context(RunningServer(folder / "old", PYTHONPATH=str(source)))
-        new = stack.enter_context(RunningServer(folder / "new"))
-        for name in track(options.workloads or WORKLOADS, "measuring", transient=True):
-            targets = [(server, common.project(server, name)) for server in (old, new)]
-            _warm_up, *rounds = [
-                [measure(WORKLOADS[name], *target) for target in targets] for _ in range(options.rounds + 1)
-            ]
+
+        @cache
+        def targets(in_cluster: bool) -> tuple[Target, Target]:
+            kind = "cluster" if in_cluster else "single"
+            with patch.dict(os.environ, PYTHONPATH=str(source)):
+                old = start(stack, folder / f"old-{kind}", in_cluster)
+            return old, start(stack, folder / f"new-{kind}", in_cluster)
+
+        for name in track(options.workloads or [*names, CLUSTER + MANY_PROJECTS], "measuring", transient=True):
+            workload = name.removeprefix(CLUSTER)
+            runs = [(prepare(workload, server), nodes) for server, nodes in targets(name != workload)]
+            _warm_up, *rounds = [[measure(*run) for run in runs] for _ in range(options.rounds + 1)]
             low, ratio, high = statistics.quantiles([after / before for before, after in rounds])
             medians = [f"{statistics.median(times):,.0f}" for times in zip(*rounds, strict=True)]
             table.add_row(name, *medians, f"{ratio:.2f}", f"{low:.2f} to {high:.2f}")

@@ -1,15 +1,18 @@
-"""64 one-property updates in flight over 8 websockets on one project. Each socket also receives every commit."""
+"""One-property updates: 64 in flight over 8 websockets on one project, and one in flight in each of 20 projects.
+
+Each socket receives every commit of its project.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import itertools
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 
 import uvloop
 
-from tests.support.server_process import RunningServer
+from tests.support.server_process import TIMEOUT, RunningServer
 
 from . import common
 from .figure import Bench, Figure
@@ -17,16 +20,51 @@ from .raw import AsyncWebSocket, connect, new_client, push
 
 SOCKETS = 8
 IN_FLIGHT = 8
+PROJECTS = 20
+#: Edits of each project in one run.
+EDITS = 200
 
 
 def measure(bench: Bench) -> list[Figure]:
     narrow, wide = (runs(bench, columns) for columns in (10, 120))
+    with RunningServer(bench.data()) as server:
+        edits = edit_figures(bench, server, lambda: common.cpu_seconds(server.pid))
     name = "throughput, 64 in flight over 8 websockets, {} columns"
     return [
         Figure(name.format(10), "commits/s", tuple(rate for rate, _ in narrow), at_least=6000),
         Figure(name.format(120), "commits/s", tuple(rate for rate, _ in wide)),
         Figure("CPU usage of the load generator", "% of a core", tuple(100 * busy for _, busy in narrow)),
+        *edits,
     ]
+
+
+def edit_figures(bench: Bench, server: RunningServer, cpu_seconds: Callable[[], float]) -> list[Figure]:
+    """The usual load of a service with many customers, in which no two edits share a batch."""
+    projects = [common.project(server, f"edit {number}") for number in range(PROJECTS)]
+    costs = []
+    rates = []
+    for _ in range(bench.runs):
+        start = time.perf_counter()
+        before = cpu_seconds()
+        edits = uvloop.run(edit_one_by_one(server, projects, EDITS))
+        costs.append(1e6 * (cpu_seconds() - before) / edits)
+        rates.append(edits / (time.perf_counter() - start))
+    name = f"edit, one in flight in each of {PROJECTS} projects"
+    return [Figure(name, "µs of CPU time", tuple(costs)), Figure(name, "commits/s", tuple(rates))]
+
+
+async def edit_one_by_one(server: RunningServer, projects: Sequence[str], count: int) -> int:
+    """Make `count` edits in each project, each after the commit of the one before. Returns the total."""
+    first = time.time_ns() % 2**40
+    writers = [(await open_writers(server, project, 1, first))[0] for project in projects]
+    for writer in writers:
+        writer.limit = count
+        writer.more(1)
+    for writer in writers:
+        await asyncio.wait_for(writer.finished.wait(), TIMEOUT)
+    for writer in writers:
+        writer.wire.hang_up()
+    return sum(writer.done for writer in writers)
 
 
 def runs(bench: Bench, columns: int) -> list[tuple[float, float]]:
@@ -69,6 +107,9 @@ class Writer:
         self.client = client
         self.sent = 0
         self.done = 0
+        #: With one push in flight: the number of commits after which it stops and sets `finished`.
+        self.limit: int | None = None
+        self.finished = asyncio.Event()
         self._values = values
         self._mine = f'"id":["{client}",'.encode()
         wire.on_message = self.received
@@ -76,8 +117,10 @@ class Writer:
     def received(self, message: bytes) -> None:
         assert message.startswith(b'{"type":"commits"'), message
         answered = message.count(self._mine)
-        if answered:
-            self.done += answered
+        self.done += answered
+        if self.done == self.limit:
+            self.finished.set()
+        elif answered:
             self.more(answered)
 
     def more(self, count: int) -> None:
