@@ -35,6 +35,7 @@ from .backup.backup_worker import BackupWorker
 from .backup.restore_service import RestoreService
 from .catalog.catalog import Catalog
 from .catalog.catalog_records import NodeRecord
+from .catalog.history_eraser import HistoryEraser
 from .catalog.log_follower import LogFollower
 from .catalog.project_folders import NodeResources
 from .catalog.snapshot_maintenance import SnapshotMaintenance
@@ -300,6 +301,7 @@ class Sharelite(Starlette):
         stack.push_async_callback(exports.close)
         stack.push_async_callback(imports.close)
         jobs: list[LogFollower] = [SnapshotMaintenance(catalog, settings.snapshots, workers.reads), texts]
+        jobs.append(HistoryEraser(catalog))
         if backup is not None:
             jobs.append(backup.scheduler)
         for job in jobs:

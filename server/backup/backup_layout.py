@@ -47,6 +47,16 @@ class StoredSnapshot(Struct, frozen=True):
     hash: str
 
 
+class StoredStart(Struct, frozen=True):
+    """The start record of a log whose history was dropped. It stands for the entries up to `seq`; `version` is the one
+    after them. `files` names the objects that list the chunks of its base and its carryover."""
+
+    seq: int
+    version: int
+    record: bytes
+    files: tuple[str, ...]
+
+
 class FormerLog(Struct, frozen=True):
     """A log that was replaced at `at` (ms since 1970) because an earlier version was restored."""
 
@@ -54,6 +64,7 @@ class FormerLog(Struct, frozen=True):
     at: int
     log: tuple[LogSegment, ...]
     snapshots: tuple[StoredSnapshot, ...]
+    start: StoredStart | None = None
 
 
 class BackupIndex(Struct, frozen=True):
@@ -86,6 +97,7 @@ class BackupIndex(Struct, frozen=True):
     log: tuple[LogSegment, ...] = ()
     snapshots: tuple[StoredSnapshot, ...] = ()
     former: tuple[FormerLog, ...] = ()
+    start: StoredStart | None = None
 
     def object_names(self) -> set[str]:
         """Names of all objects of this project that must be kept, except chunks."""
@@ -94,6 +106,8 @@ class BackupIndex(Struct, frozen=True):
         names = {segment.name for log in logs for segment in log} | {
             snapshot.name for group in snapshots for snapshot in group
         }
+        starts = (self.start, *(each.start for each in self.former))
+        names |= {name for start in starts if start is not None for name in start.files}
         return names | ({self.base} if self.base else set())
 
 
@@ -117,6 +131,11 @@ class ChunkList(Struct, frozen=True):
     version: int = 0
     at: int = 0
     hash: str = ""
+
+
+def start_seq(log: BackupIndex | FormerLog) -> int:
+    """The last entry that was dropped from a log; 0 if it has all of them."""
+    return 0 if log.start is None else log.start.seq
 
 
 def index_key(project: str) -> str:

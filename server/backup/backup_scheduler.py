@@ -80,7 +80,8 @@ class BackupScheduler(LogFollower):
         opened = self._catalog.opened(project)
         if report is None or opened is None or record != self._records.get(project):
             return True
-        return report.seq < opened.position.seq or self._has_newer_snapshot(project, report)
+        is_behind = report.seq < opened.position.seq or report.start_seq < opened.history.start_seq
+        return is_behind or self._has_newer_snapshot(project, report)
 
     def resume(self) -> Iterable[str]:
         """The previous leader may have uploaded more."""

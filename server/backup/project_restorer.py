@@ -12,6 +12,7 @@ import logging
 import shutil
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
+from datetime import UTC, datetime
 from hashlib import sha256
 from itertools import islice
 from pathlib import Path
@@ -28,8 +29,8 @@ from ..storage.object_store import ObjectNotFound, ObjectStore, in_parallel
 from ..storage.project_databases import ProjectDatabases
 from ..sync.log import digests
 from ..sync.log.apply_changes import POSITION, DatabaseWriter, Mismatch
-from ..sync.log.log_entry import LogRecord
-from ..sync.log.log_recovery import catch_up_with_log, decode_base
+from ..sync.log.log_entry import LogRecord, entry_time
+from ..sync.log.log_recovery import bases_of, catch_up_with_log
 from ..sync.log.project_log import ProjectLog, last_lost_entry
 from ..sync.stored_tables import read_tables
 from .backup_layout import (
@@ -39,6 +40,7 @@ from .backup_layout import (
     FormerLog,
     LogSegment,
     StoredSnapshot,
+    StoredStart,
     base_key,
     chunk_key,
     decode,
@@ -146,6 +148,9 @@ class Restorer:
         if point.at is not None:
             log = next((former for former in self._index.former if point.at < former.at), log)
         self._segments = log.log
+        self._start = log.start
+        if log.start is not None:
+            self._require_kept(point, log.start)
         self._files.remove_folder(folder)
         self._files.make_folder(folder)
         try:
@@ -167,6 +172,16 @@ class Restorer:
                 ) from problem
             raise
 
+    def _require_kept(self, point: RestorePoint, start: StoredStart) -> None:
+        """Raises Unrestorable for a point in the dropped history."""
+        since = entry_time(start.record)
+        if (point.version is not None and point.version < start.version) or (point.at is not None and point.at < since):
+            when = datetime.fromtimestamp(since / 1000, UTC).isoformat(timespec="milliseconds")
+            raise Unrestorable(
+                f"project {self._index.name!r}: its earlier history was dropped; "
+                f"the oldest version that can be restored is {start.version}, of {when}"
+            )
+
     def _restore_files(
         self, point: RestorePoint, databases: ProjectDatabases, epoch: str, snapshots: Sequence[StoredSnapshot]
     ) -> RestoreResult:
@@ -175,7 +190,11 @@ class Restorer:
         log = ProjectLog(databases.log(), databases.project, epoch, str(databases.log_path))
         try:
             self._progress("log", sum(segment.last - segment.first + 1 for segment in self._segments))
-            records = records_up_to(self._rows(), point)
+            if self._start is not None:
+                start = LogRecord(self._start.seq, "start", self._start.version, self._start.record)
+                self._restore_base(start, folder)
+                log.start_at(start)
+            records = records_up_to(self._rows(log.position.digest), point)
             while batch := list(islice(records, ENTRIES_PER_TRANSACTION)):
                 self._restore_base(batch[0], folder)
                 log.receive_all(batch)
@@ -217,8 +236,8 @@ class Restorer:
                 f"project {self._index.name!r}: {problem}: versions from {version + 1} on cannot be restored{advice}"
             ) from problem
 
-    def _rows(self) -> Iterator[LogRow]:
-        before = digests.START
+    def _rows(self, before: bytes) -> Iterator[LogRow]:
+        """The records of all segments. `before`: the log digest before them."""
         for segment, content in in_parallel(lambda segment: (segment, self._fetch(segment)), self._segments, PREFETCH):
             try:
                 yield from unpack(content, segment, before)
@@ -241,13 +260,12 @@ class Restorer:
         return Unrestorable(f"project {self._index.name!r}: {why}: {affected}{advice}")
 
     def _restore_base(self, first: LogRecord, folder: Path) -> None:
-        """Restore the file on which the log is based, before writing the log entry that refers to it."""
-        base = decode_base(first.body) if first.kind == "base" else None
-        if base is not None:
+        """Restore the files on which the log is based, before writing the record that refers to them."""
+        for base in bases_of(first.kind, first.body):
             name = base_key(self._index.id, base.hash)
             path = folder / f"base-{base.hash}.db"
             chunk_list = decode(self._backup.get(name), ChunkList, name)
-            found = self.assemble(chunk_list, path, "imported file")
+            found = self.assemble(chunk_list, path, "base")
             if base.snapshot:
                 found = sha256(b"".join(map(bytes.fromhex, chunk_list.chunks))).hexdigest()
             if found != base.hash:

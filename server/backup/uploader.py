@@ -8,7 +8,7 @@ next upload continues from what the backup contains.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from functools import partial
 from hashlib import sha256
@@ -21,7 +21,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from ..catalog.project_folders import CATALOG_ID, COMPLETE_MARKER
-from ..common.errors import Damaged, ShareliteError, is_damage
+from ..common.errors import Damaged, ShareliteError, Unavailable, is_damage
 from ..common.model import Base
 from ..common.names import DEFAULT_WORKSPACE
 from ..config import BackupPolicy
@@ -35,8 +35,17 @@ from ..storage.snapshots.manifest import CHUNK, Manifest, SnapshotHash, read_man
 from ..storage.snapshots.snapshot_store import BASE_SNAPSHOT
 from ..sync.log import digests
 from ..sync.log.apply_changes import POSITION, describe_file_error
-from ..sync.log.log_recovery import decode_base
-from ..sync.log.project_log import last_commit_time, last_complete_position, last_lost_entry, read_entries, read_records
+from ..sync.log.dropped_history import read_cut, read_start
+from ..sync.log.log_entry import LogRecord
+from ..sync.log.log_recovery import bases_of
+from ..sync.log.project_log import (
+    first_digest,
+    last_commit_time,
+    last_complete_position,
+    last_lost_entry,
+    read_entries,
+    read_records,
+)
 from .backup_layout import (
     FORMAT,
     PROJECTS,
@@ -46,6 +55,7 @@ from .backup_layout import (
     FormerLog,
     LogSegment,
     StoredSnapshot,
+    StoredStart,
     base_key,
     chunk_key,
     chunk_list,
@@ -54,6 +64,7 @@ from .backup_layout import (
     index_key,
     segment_key,
     snapshot_key,
+    start_seq,
 )
 from .backup_retention import expired_snapshots, retained_logs
 from .log_segments import PAGE_BYTES, LogRow, follows, pack, segments_to_merge
@@ -94,6 +105,7 @@ class UploadReport(Struct, frozen=True):
     seq: int
     version: int
     snapshot: int
+    start_seq: int = 0
 
 
 class BackupConflict(ObjectStoreError):
@@ -138,12 +150,15 @@ class Uploader:
         with self._reading_log(Path(task.folder)) as reader:
             ((epoch,),) = reader.execute(EPOCH).fetchall()
             end = last_complete_position(reader)
-            found = self._find_index(task, str(epoch), _digest_at(reader, 1))
+            found = self._find_index(task, str(epoch), first_digest(reader).hex())
             if found.seq > end.seq and task.is_shared:
                 return _report(found)
             if found.seq > end.seq:
                 raise BackupConflict(address, task, f"is at entry {found.seq} in the backup, but at {end.seq} here")
-            is_comparable = found.seq and not reader.execute(IS_LOST, (found.seq,)).get
+            start = read_start(reader)
+            cut = read_cut(reader)
+            is_kept = found.seq >= (1 if start is None else start.seq)
+            is_comparable = is_kept and not reader.execute(IS_LOST, (found.seq,)).get
             if is_comparable and _digest_at(reader, found.seq) != found.digest:
                 raise BackupConflict(address, task, f"has a different entry {found.seq} in the backup")
             former = found.former
@@ -154,7 +169,10 @@ class Uploader:
                 workspace=task.workspace, title=task.title, meta=task.meta, deleted=None, former=former,
             )  # fmt: skip
             write = partial(self._write, found=found, check=check)
-            index = self._upload_base(task, index, reader)
+            if start is None:
+                index = self._upload_base(task, index, reader)
+            elif start.seq > start_seq(index):
+                index = self._upload_start(task, index, reader, start, start.seq if cut is None else cut.decided)
             index = self._upload_log(task, index, reader, end.seq, write)
             index = replace(index, updated=last_commit_time(reader))
             if task.id == CATALOG_ID and (Path(task.folder) / HISTORY_LOST_MARKER).exists():
@@ -162,7 +180,7 @@ class Uploader:
         written = found
         if index != found and task.snapshot is not None:  # the log does not wait for the snapshot
             index = written = write(index)
-        index = self._upload_snapshot(task, index)
+        index = self._upload_snapshot(task, index, 0 if cut is None else cut.decided)
         if index != written:
             write(index)
         return _report(index)
@@ -220,19 +238,45 @@ class Uploader:
             raise BackupConflict(self._backup.address, task, "has a later log in the backup")
         marker = Path(task.folder) / COMPLETE_MARKER  # states when this log replaced the former one, perhaps long ago
         replaced = int((marker.read_text("utf-8") if marker.exists() else "") or _now())
-        former = FormerLog(index.epoch, replaced, index.log, index.snapshots)
+        former = FormerLog(index.epoch, replaced, index.log, index.snapshots, index.start)
         return replace(new, former=(*index.former, former), base=index.base)
 
     def _upload_base(self, task: UploadTask, index: BackupIndex, reader: apsw.Connection) -> BackupIndex:
         """Upload the imported file on which the log is based, if there is one."""
         row: Any = reader.execute(FIRST).fetchone()
-        base = None if row is None else decode_base(row[0])
-        if base is None or index.base == base_key(task.id, base.hash):
-            return index
+        for base in () if row is None or index.start is not None else bases_of("base", row[0]):
+            if index.base != base_key(task.id, base.hash):
+                return replace(index, base=self._put_base(task, base))
+        return index
+
+    def _upload_start(
+        self, task: UploadTask, index: BackupIndex, reader: apsw.Connection, start: LogRecord, clean_seq: int
+    ) -> BackupIndex:
+        """Begin the log with a start record, and release every object that may contain dropped history. `clean_seq`:
+        the first entry whose snapshot has no remains of it."""
+        assert start.version is not None, "a start record is complete"
+        files = tuple([self._put_base(task, base) for base in bases_of(start.kind, start.body)])
+        log = [segment for segment in index.log if segment.last > start.seq]
+        if log and log[0].first <= start.seq:
+            log[0] = self._put_segment(index, _read_rows(reader, start.seq, log[0].last), start.version)
+        if not log:
+            digest = digests.chain(digests.START, start.body).hex()
+            index = replace(index, seq=start.seq, version=start.version, digest=digest)
+        return replace(
+            index,
+            start=StoredStart(start.seq, start.version, start.body, files),
+            base=None,
+            log=tuple(log),
+            snapshots=tuple(each for each in index.snapshots if each.seq >= max(start.seq, clean_seq)),
+            former=tuple(each for each in index.former if start_seq(each) >= start.seq),
+        )
+
+    def _put_base(self, task: UploadTask, base: Base) -> str:
+        """Upload a file that the log names. Returns the name of its list of chunks."""
         name = base_key(task.id, base.hash)
         chunks = list(in_parallel(self._put_chunk, self._base_chunks(task, base), CONCURRENCY))
         self._backup.put(name, encode(ChunkList(FORMAT, task.id, base.size, chunks, hash=base.hash)))
-        return replace(index, base=name)
+        return name
 
     def _base_chunks(self, task: UploadTask, base: Base) -> Iterator[bytes]:
         """The chunks of a base file. Raises Damaged at the end if the hash does not match."""
@@ -267,23 +311,31 @@ class Uploader:
             if merged:
                 rows = _read_rows(reader, index.log[-merged].first - 1, rows[-1].seq)
                 content = pack(rows)
-            last = rows[-1]
-            name = segment_key(task.id, index.epoch, rows[0].seq, last.seq)
-            version = max((row.version for row in rows if row.version is not None), default=index.version)
-            self._backup.put(name, content)
-            segment = LogSegment(name, rows[0].seq, last.seq, version, last.digest.hex(), len(content))
+            segment = self._put_segment(index, rows, index.version, content)
             log = (*index.log[: len(index.log) - merged], segment)
-            index = replace(index, seq=last.seq, version=version, digest=segment.digest, log=log)
+            index = replace(index, seq=segment.last, version=segment.version, digest=segment.digest, log=log)
             if index.seq < end:
                 write(index)
         return index
 
-    def _upload_snapshot(self, task: UploadTask, index: BackupIndex) -> BackupIndex:
-        """Upload the newest snapshot, if it is missing, and remove old ones from the index."""
+    def _put_segment(
+        self, index: BackupIndex, rows: Sequence[LogRow], before: int, content: bytes | None = None
+    ) -> LogSegment:
+        """Upload records. `before`: the version before them; `content`: their packed form, if it is known."""
+        content = content or pack(rows)
+        name = segment_key(index.id, index.epoch, rows[0].seq, rows[-1].seq)
+        version = max((row.version for row in rows if row.version is not None), default=before)
+        self._backup.put(name, content)
+        return LogSegment(name, rows[0].seq, rows[-1].seq, version, rows[-1].digest.hex(), len(content))
+
+    def _upload_snapshot(self, task: UploadTask, index: BackupIndex, clean_seq: int) -> BackupIndex:
+        """Upload the newest snapshot, if it is missing and not older than the entry `clean_seq`, and remove old ones
+        from the index."""
         with system.using(task.folder):
             manifest = None if task.snapshot is None else read_manifest(task.snapshot)
         newest = index.snapshots[-1] if index.snapshots else None
-        if manifest is not None and manifest.epoch == index.epoch and (newest is None or newest.seq < manifest.seq):
+        min_seq = max(clean_seq, start_seq(index), 0 if newest is None else newest.seq + 1)
+        if manifest is not None and manifest.epoch == index.epoch and manifest.seq >= min_seq:
             uploaded = set[str]()
             if newest is not None:
                 uploaded.update(decode(self._backup.get(newest.name), ChunkList, newest.name).chunks)
@@ -344,6 +396,8 @@ def _is_ahead(stored: BackupIndex, index: BackupIndex) -> bool:
     """Whether a stored index has anything that the other one lacks."""
     if stored.epoch != index.epoch:
         return index.epoch in {former.epoch for former in stored.former}
+    if start_seq(stored) != start_seq(index):
+        return start_seq(stored) > start_seq(index) or stored.seq > index.seq
     newest, own = (each.snapshots[-1].seq if each.snapshots else 0 for each in (stored, index))
     return stored.seq > index.seq or newest > own
 
@@ -370,6 +424,8 @@ def _read_rows(reader: apsw.Connection, after: int, last: int, max_bytes: int | 
     rows: list[LogRow] = []
     while after < last and not (rows and max_bytes is not None):
         before, found = read_records(reader, after, PAGE_BYTES if max_bytes is None else max_bytes)
+        if found and found[0][1] == "start":
+            raise Unavailable("history was dropped during the upload")
         previous = digests.START if before is None else before
         for seq, kind, version, body, digest in found:
             if seq > last:
@@ -383,7 +439,8 @@ def _read_rows(reader: apsw.Connection, after: int, last: int, max_bytes: int | 
 
 
 def _report(index: BackupIndex) -> UploadReport:
-    return UploadReport(index.seq, index.version, index.snapshots[-1].version if index.snapshots else 0)
+    snapshot = index.snapshots[-1].version if index.snapshots else 0
+    return UploadReport(index.seq, index.version, snapshot, start_seq(index))
 
 
 def _now() -> int:

@@ -23,8 +23,9 @@ from ..storage.snapshots.manifest import CHUNK, parse_name, read_manifest
 from ..storage.snapshots.snapshot_store import BASE_SNAPSHOT, FOLDER
 from ..sync.log import digests
 from ..sync.log.apply_changes import POSITION, describe_file_error
+from ..sync.log.dropped_history import file_hash
 from ..sync.log.log_recovery import catch_up_with_log
-from ..sync.log.project_log import ENTRIES_AFTER, ProjectLog, published_snapshots
+from ..sync.log.project_log import ENTRIES_AFTER, ProjectLog, published_snapshots, read_log_start
 from ..sync.stored_tables import read_tables
 from .project_folders import CATALOG_ID
 
@@ -107,7 +108,9 @@ class Verifier:
             self._check_integrity(project, reader, "log.db")
             before: tuple[int, bytes] | None = None
             for seq, _, _, digest, body in reader.execute(ENTRIES_AFTER, (0,)):
-                if before is None and seq > 1:  # a cluster has trimmed the entries before this one
+                if before is None and seq > 1:  # the entries before this one were dropped
+                    if digests.chain(digests.START, body) != digest:
+                        self._report(project, f"log.db: entry {seq} does not match its digest")
                     before = (seq, digest)
                     continue
                 last, chained = before or (0, digests.START)
@@ -135,7 +138,12 @@ class Verifier:
     def _verify_snapshots(self, project: VerifiedProject) -> None:
         """Verify the manifests, and collect their chunks for `_verify_chunks`."""
         with closing(self._databases(project).log_reader()) as reader:
-            logged = {snapshot.seq: snapshot.hash for snapshot in published_snapshots(reader)}
+            start = read_log_start(reader)
+            # A snapshot that is rebuilt from the base of a cut has the same rows in other bytes.
+            logged = {} if start else {snapshot.seq: snapshot.hash for snapshot in published_snapshots(reader)}
+        for base in (start.rows, start.carryover) if start else ():
+            if file_hash(path := self._databases(project).base_path(base.hash)) != base.hash:
+                self._report(project, f"{path.name} does not match its hash")
         for path in project.folder.glob(f"base-*{BASE_SNAPSHOT}"):
             manifest = read_manifest(path)
             for index in range(manifest.count()):

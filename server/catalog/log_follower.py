@@ -259,7 +259,8 @@ class LogCursor(NamedTuple):
 
 
 class CommitFollower(LogFollower):
-    """A job that gets every commit of every project in order, at least once. After a restore, it starts over."""
+    """A job that gets every commit of every project in order, at least once. After a restore, it starts over. It
+    misses commits that are dropped before it has handled them."""
 
     @abstractmethod
     async def load_cursor(self, project: str) -> LogCursor:
@@ -279,7 +280,8 @@ class CommitFollower(LogFollower):
         if is_closed and (await self._catalog.summary(project)).version == cursor.version:
             return None
         async with self._catalog.hold(project) as opened:
-            commits = await opened.commits(cursor.version if cursor.epoch == opened.epoch else 0, PAGE_COMMITS)
+            after = cursor.version if cursor.epoch == opened.epoch else 0
+            commits = await opened.commits(max(after, opened.history.dropped_version), PAGE_COMMITS)
         if not commits:
             return None
         await self.handle(project, commits, LogCursor(opened.epoch, commits[-1].version))

@@ -25,11 +25,12 @@ from ..project.workers import Workers
 from ..schema.contract import Contract
 from ..storage.disk_errors import check_disk
 from ..storage.files import Files
-from ..storage.project_databases import HISTORY_LOST_MARKER, ProjectDatabases
+from ..storage.project_databases import ERASING_MARKER, HISTORY_LOST_MARKER, ProjectDatabases
 from ..storage.project_summaries import ProjectSummary
 from ..storage.snapshots.manifest import Manifest, encode
 from ..storage.snapshots.snapshot_store import SnapshotStores
 from ..sync.history.named_versions import list_named_versions
+from ..sync.log.dropped_history import dropped_version
 from ..sync.log.project_log import last_commit_time, published_snapshots
 from ..sync.mutations.server_functions import ServerFunction
 
@@ -161,6 +162,10 @@ class ProjectFolders(ABC):
         """The projects whose log has lost entries."""
         return [project for project in sorted(self._history_lost) if self._has_lost_history(project)]
 
+    def being_erased(self) -> list[str]:
+        """The projects whose files may still contain dropped history."""
+        return [marker.parent.name for marker in (self._data / "projects").glob(f"*/{ERASING_MARKER}")]
+
     def _has_lost_history(self, project: str) -> bool:
         return (self._folder(project) / HISTORY_LOST_MARKER).exists()
 
@@ -198,8 +203,10 @@ class ProjectFolders(ABC):
             return set()
 
     def was_published(self, project: str, version: int, hash: str) -> bool:
-        """Whether a snapshot was ever published, according to the log."""
+        """Whether a snapshot was ever published, according to the log. True if the log no longer knows."""
         with self._files.reading_log(self._folder(project)) as reader:
+            if 0 < version <= dropped_version(reader):
+                return True
             return any((snapshot.version, snapshot.hash) == (version, hash) for snapshot in published_snapshots(reader))
 
     @contextmanager

@@ -100,6 +100,9 @@ class ProjectTexts:
 
     async def read_changes(self, project: Project) -> None:
         """Add the texts of new commits to `changed`, and some of the unchecked ones."""
+        if self.version < project.history.dropped_version:  # check all texts instead of reading the commits
+            self.version = project.version
+            self.unchecked = None
         if self.unchecked is None:
             self.unchecked = deque(await project.read(partial(shared_text.all_texts, self.contract)))
         now = time.monotonic()

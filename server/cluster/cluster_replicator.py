@@ -175,8 +175,9 @@ class ClusterReplicator:
             if index:
                 digest = log.link(digest, records[index - 1].body)
             tag = self._tag_prefix + next(self._tags).to_bytes(8, "big")
+            rows = b"" if index else apply_queue.rows
             item = ProposedEntry(
-                log.project, log.epoch, tag, record.seq - 1, digest[:DIGEST_BYTES], b"" if index else apply_queue.rows,
+                log.project, log.epoch, tag, log.position.seq + index, digest[:DIGEST_BYTES], rows,
                 record.seq, record.kind, record.version, record.body,
             )  # fmt: skip
             proposals.append(PendingProposal(item, apply_queue.wake_waiter))

@@ -224,6 +224,18 @@ class CursorGone(ShareliteError):
         self.message = f"the feed cannot continue from this cursor: {reason}. Load the project again"
 
 
+class HistoryDropped(ShareliteError):
+    """The request needs a version or commit that was dropped. `first`: the oldest version that remains."""
+
+    code = "version_gone"
+
+    def __init__(self, first: int) -> None:
+        self.first = first
+
+    def __str__(self) -> str:
+        return f"this needs history that was dropped; the project's history begins at version {self.first}"
+
+
 class ContractInvalid(ShareliteError):
     """The contract is invalid. Each error has a JSON pointer and a reason."""
 

@@ -19,6 +19,7 @@ from ..common.errors import Damaged
 from ..storage.project_databases import ProjectDatabases
 from ..sync.log import digests
 from ..sync.log.apply_changes import SYSTEM_ERRORS, describe_file_error, has_wrong_content
+from ..sync.log.dropped_history import copy_table, read_start
 from ..sync.log.log_entry import LogEntry, LogRecord, decode, join, part_number
 from ..sync.log.project_log import ENTRIES_AFTER, LogPosition, ProjectLog
 from ..sync.sqlite_transaction import transaction
@@ -126,7 +127,9 @@ def _rebuild(databases: ProjectDatabases) -> int:
             raise _commits_missing(data)
         with databases.new_log() as connection:
             new = ProjectLog(connection, databases.project, epoch, str(databases.log_path))
-            lost = _copy_entries(_recover(_stored_records(unverified, data, last)), new, data)
+            with _skipping_damage():  # without its start record, the dropped entries count as lost
+                _copy_start(unverified, new)
+            lost = _copy_entries(_recover(_stored_records(unverified, data, new.position, last)), new, data)
             if (_value(verified, NEWEST_VERSION) or 0) > new.position.version:
                 raise _commits_missing(data)
             if lost:
@@ -153,6 +156,9 @@ def _data_position(databases: ProjectDatabases) -> tuple[str, LogPosition]:
 def _last_seq(old: apsw.Connection | None, data: LogPosition) -> int:
     """The end of the log. Raises Damaged if a record that data.db lacks does not match its digest."""
     seq, _, digest = data
+    with _skipping_damage():
+        if old is not None and (start := read_start(old)) is not None and start.seq > seq:
+            seq = start.seq - 1
     while row := _row(old, RECORD, seq + 1):
         seq += 1
         digest = digests.chain(digest, row[1])
@@ -161,14 +167,24 @@ def _last_seq(old: apsw.Connection | None, data: LogPosition) -> int:
     return seq
 
 
-def _stored_records(old: apsw.Connection | None, data: LogPosition, last: int) -> Iterator[_StoredRecord]:
+def _copy_start(old: apsw.Connection | None, new: ProjectLog) -> None:
+    record = None if old is None else read_start(old)
+    row = None if record is None else _row(old, RECORD, record.seq)
+    if record is not None and row is not None and digests.chain(digests.START, row[1]) == row[0]:
+        new.start_at(record)
+
+
+def _stored_records(
+    old: apsw.Connection | None, data: LogPosition, after: LogPosition, last: int
+) -> Iterator[_StoredRecord]:
     """Look up each seq separately, because a scan would end at the first damaged page."""
-    previous = digests.START
-    for seq in range(1, last + 1):
+    previous = after.digest
+    for seq in range(after.seq + 1, last + 1):
         digest, body = _row(old, RECORD, seq) or (b"", b"")
         if seq == data.seq:
             digest = data.digest
-        yield _StoredRecord(seq, digest, body if digests.chain(previous, body) == digest else None)
+        is_sound = digests.chain(previous, body) == digest and not body.startswith(digests.START_RECORD)
+        yield _StoredRecord(seq, digest, body if is_sound else None)
         previous = digest
 
 
@@ -211,9 +227,7 @@ def _copy_derived_tables(old: apsw.Connection | None, new: apsw.Connection) -> N
         return
     for (table,) in new.execute(DERIVED_TABLES).fetchall():
         with _skipping_damage(), transaction(new):
-            new.execute(f"DELETE FROM {table}")
-            for row in old.execute(f"SELECT * FROM {table}"):
-                new.execute(f"INSERT INTO {table} VALUES({','.join('?' * len(row))})", row)
+            copy_table(old, new, str(table))
 
 
 def _row(connection: apsw.Connection | None, sql: str, *parameters: int | str) -> Any:

@@ -7,14 +7,17 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
+from contextlib import closing
+from typing import Any
 
 import apsw
 
+from ..common.errors import Unavailable
 from ..storage.project_databases import ProjectDatabases
 from ..sync.log.apply_changes import Mismatch
 from ..sync.log.log_entry import PreparedEntry
 from ..sync.log.log_recovery import catch_up_with_log, rebuild, replay
-from ..sync.log.project_log import ProjectLog
+from ..sync.log.project_log import ProjectLog, last_lost_entry, read_base, read_log_start
 from .interfaces import Inbox
 
 logger = logging.getLogger(__name__)
@@ -46,6 +49,10 @@ class ProjectFiles:
     def rows(self) -> bytes:
         """The row digest as 16 bytes, as sent to other nodes."""
         return self.database.row_digest.to_bytes(16, "big")
+
+    def contract(self) -> dict[str, Any]:
+        """The contract document stored in data.db."""
+        return self._databases.contract()
 
     def update_data(self) -> None:
         """Bring data.db up to date with the log. Rebuild it if another process wrote to it. Raises apsw errors."""
@@ -84,6 +91,28 @@ class ProjectFiles:
         """Set data.db aside and rebuild it from the log."""
         self._close_others()
         self.database = rebuild(self._databases, self.log, why)
+
+    def erase_remains(self) -> None:
+        """Remove what is left of dropped history in log.db, the write-ahead logs and files that are no longer needed.
+
+        Raises Unavailable if a reader still needs a write-ahead log.
+        """
+        self._truncate_wal()  # first, because each attempt to vacuum would add a copy of the log to it
+        self.log.vacuum()
+        self._truncate_wal()
+        with closing(self._databases.log_reader()) as reader:
+            start = read_log_start(reader)
+            bases = [read_base(reader), None if start is None else start.carryover]
+            has_lost_entries = last_lost_entry(reader) > 0
+        self._databases.finish_erasing([base.hash for base in bases if base is not None], has_lost_entries)
+
+    def mark_erasing(self) -> None:
+        """Call it before the log gets a `cut` entry or a start record."""
+        self._databases.mark_erasing()
+
+    def _truncate_wal(self) -> None:
+        if not self._databases.truncate_wal():
+            raise Unavailable("a reader still uses the files of the project")
 
     def record_digests(self) -> None:
         """Record the current digests for comparison with other nodes."""

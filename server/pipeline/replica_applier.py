@@ -18,7 +18,7 @@ from ..schema.contract import Contract
 from ..sync import wire_format
 from ..sync.log.apply_changes import DatabaseWriter, Mismatch, errors_as_mismatch
 from ..sync.log.log_entry import LogEntry, LogRecord, PreparedEntry, decode
-from ..sync.log.log_recovery import decode_base
+from ..sync.log.log_recovery import bases_of
 from ..sync.log.project_log import LogPosition, ProjectLog, with_digest
 from .batch_executor import BatchExecutor
 from .interfaces import DeliveredRecord, Inbox
@@ -47,6 +47,13 @@ class Delivered:
             self._free_bytes += len(self.commits.popleft().json)
             self.omitted += 1
         self.commits += commits
+
+    def skip(self, count: int) -> None:
+        """Pass over commits that were dropped before this node received them."""
+        if count > 0:
+            self.omitted += len(self.commits) + count
+            self._free_bytes += sum([len(commit.json) for commit in self.commits])
+            self.commits.clear()
 
 
 class ReplicaApplier:
@@ -125,8 +132,11 @@ class ReplicaApplier:
         if files.log.position.seq and files.database.position.seq <= files.log.position.seq:
             files.update_data()
             self._compare(inbox, record.rows)
-        if record.kind == "base" and (base := decode_base(record.body)) is not None:
-            inbox.fetch_base(base.hash)  # the file must exist before the log names it
+        for base in bases_of(record.kind, record.body):
+            inbox.fetch_base(base.hash)
+        if record.kind in ("cut", "start"):
+            files.mark_erasing()
+        version = files.log.position.version
         entry = files.log.receive(LogRecord(record.seq, record.kind, record.version, record.body))
         self._clear_id_cache()
         commits = () if entry is None else tuple([wire_format.decode_commit(each.json) for each in entry.commits])
@@ -136,18 +146,25 @@ class ReplicaApplier:
             files.mark_lagging()
         if entry is not None and entry.snapshot is not None:
             inbox.report_published(entry.snapshot.version, entry.snapshot.hash)
+        if entry is not None and entry.start is not None:
+            delivered.skip(entry.base_version - version)
+            self._set_contract(files.contract(), delivered)
         delivered.add(() if entry is None else with_digest(entry.commits, files.log.position.digest))
         for commit in commits:
-            if commit.contract is not None and self._parse is not None:
-                delivered.contract = self._parse(commit.contract)
-                self._executor.set_contract(delivered.contract)
+            if commit.contract is not None:
+                self._set_contract(commit.contract, delivered)
+
+    def _set_contract(self, document: dict[str, Any], delivered: Delivered) -> None:
+        if self._parse is not None:
+            delivered.contract = self._parse(document)
+            self._executor.set_contract(delivered.contract)
 
     def _apply_to_data(self, entry: LogEntry | None, commits: tuple[Commit, ...]) -> None:
         """Bring data.db to the position of the log. After a power cut it may already be there, or ahead."""
         files = self._files
         position = files.log.position
         applied = files.database.position
-        if entry is not None and entry.kind == "base":
+        if entry is not None and entry.kind in ("base", "start"):
             files.reopen_from_base(ahead=True)
         elif applied.seq < position.seq and entry is None:
             files.database.advance(position)

@@ -7,6 +7,7 @@ Everything in between happens here, on one worker thread at a time.
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Mapping, Sequence
+from contextlib import closing
 from typing import Any, NamedTuple, Protocol, TypeVar
 
 import apsw
@@ -17,10 +18,12 @@ from ..common.errors import DiskFull, MutationOutcomeUnknown, NotLeading, NotPro
 from ..common.model import Base, Commit, EncodedCommit, MergeSource, Mutation, NamedVersion, Outcome
 from ..processes.budget import Reservation
 from ..schema.contract import Contract
+from ..storage.disk_errors import disk_errors_explained
 from ..storage.project_databases import ProjectDatabases
 from ..sync import wire_format
+from ..sync.history.log_start import last_entry_to_drop
 from ..sync.log.apply_changes import describe_file_error
-from ..sync.log.log_entry import LogEntry, LogRecord, PreparedEntry, encode
+from ..sync.log.log_entry import Cut, LogEntry, LogRecord, PreparedEntry, encode
 from ..sync.log.project_log import LogPosition, ProjectLog, with_digest
 from ..sync.mutations.dry_run import ExecutionResult
 from ..sync.mutations.mutation_ids import MutationIds
@@ -273,7 +276,7 @@ class WritePipeline:
             entry, tuple(records), tuple([wire_format.decode_commit(each.json) for each in entry.commits])
         )
         self._commit(prepared)
-        if entry.kind == "base":
+        if entry.kind in ("base", "start"):
             self._files.reopen_from_base()
         else:
             self._files.apply_or_rebuild(prepared)
@@ -289,6 +292,53 @@ class WritePipeline:
         self._commit(prepared, superseded=Superseded)
         self._files.apply(prepared)
         return self._log.position
+
+    @property
+    def dropped_version(self) -> int:
+        """The last version whose commit was dropped; 0 if the project has its whole history."""
+        return self._log.dropped_version
+
+    @property
+    def start_seq(self) -> int:
+        """The last entry that was removed from this node's log; 0 if it has all of them."""
+        return self._log.start_seq
+
+    @property
+    def cut(self) -> Cut | None:
+        """The newest decision to drop history."""
+        return self._log.cut
+
+    @property
+    def needs_erasing(self) -> bool:
+        """Whether the files of this node may still contain dropped history."""
+        return self._databases.is_erasing or (self.cut is not None and self.cut.seq > self.start_seq)
+
+    def drop_history(self, version: int) -> None:
+        """Decide to drop the commits up to a version, unless that is decided already. Raises what `append` raises."""
+        if version <= max(1, self.dropped_version):
+            return
+        if not self._databases.has_space_to_erase():  # every write would wait until data.db can be rewritten
+            raise Unavailable("the server's disk has too little free space to rewrite the project's files", 60.0)
+        with closing(self._databases.log_reader()) as reader:
+            seq = last_entry_to_drop(reader, version)
+        with disk_errors_explained(self._databases.log_path.parent):
+            self._files.mark_erasing()
+        self.append(
+            lambda now, at: LogEntry(now.seq + 1, now.version, at, kind="cut", cut=Cut(seq, version, now.seq + 1))
+        )
+
+    def start_log_at(self, record: LogRecord) -> None:
+        """Replace the dropped entries of this node's log by a start record. Raises DiskError."""
+        self.update_data()
+        with disk_errors_explained(self._databases.log_path.parent):
+            self._files.mark_erasing()
+            self._log.start_at(record)
+
+    def erase_remains(self) -> None:
+        """See `ProjectFiles.erase_remains`. Raises Unavailable."""
+        self.update_data()
+        with disk_errors_explained(self._databases.log_path.parent):
+            self._files.erase_remains()
 
     def checkpoint(self) -> BatchResult:
         """Checkpoint both files, as far as readers and a full disk allow."""

@@ -1,7 +1,8 @@
-"""Distributes base files, the imported databases that logs continue from, between nodes (SPEC K4).
+"""Distributes base files, the databases that logs continue from, between nodes (SPEC K4).
 
 They are not sent through Raft. Before a log refers to a base file, a majority of the nodes has fetched and synced it;
-the other nodes fetch it when that entry arrives.
+the other nodes fetch it when that entry arrives. The base of a cut is built by each node itself, and fetched only by a
+node that lacks the dropped entries.
 """
 
 from __future__ import annotations
@@ -14,15 +15,18 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from weakref import WeakValueDictionary
 
+import apsw
 from msgspec import Struct
 
+from ..catalog.project_folders import CATALOG_ID
 from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
 from ..cluster.node_messages import NodeMessage
-from ..common.errors import NotFound, Unavailable
+from ..common.errors import Damaged, NotFound, Unavailable
 from ..platforms import system
 from ..storage.files import Files
 from ..storage.snapshots.manifest import Manifest, SnapshotHash, decode
 from ..storage.snapshots.snapshot_store import BASE_SNAPSHOT
+from ..sync.log.dropped_history import read_start
 
 logger = logging.getLogger(__name__)
 
@@ -65,6 +69,15 @@ class FetchBasePiece(NodeMessage[BasePiece], frozen=True):
     offset: int
 
 
+class BaseReplaced(Damaged):
+    """The other nodes have dropped the history that begins with a base, so this node must fetch their log again."""
+
+    code = "base_replaced"
+
+    def __init__(self, path: Path) -> None:
+        super().__init__(str(path), "was replaced by a later base on the other nodes")
+
+
 class BaseFiles:
     """`fetch` and `replicate_base` block and are called on workers; everything else runs on the event loop's thread."""
 
@@ -93,7 +106,8 @@ class BaseFiles:
         links.handle(CopyBase, self._handle_copy)
 
     def fetch(self, project: str, base: str) -> None:
-        """Fetch and sync a base file. Worker thread. Raises Unavailable if no reachable node has it."""
+        """Fetch and sync a base file. Worker thread. Raises BaseReplaced, and Unavailable if no reachable node has
+        it."""
         asyncio.run_coroutine_threadsafe(self._fetch(project, base, FETCH_SECONDS), self._loop).result()
 
     def replicate_base(self, project: str, base: str) -> None:
@@ -130,6 +144,7 @@ class BaseFiles:
             await asyncio.to_thread(self._files.make_folder, path.parent)
             deadline = self._loop.time() + seconds
             while self._loop.time() < deadline:
+                is_replaced = False
                 for node in self._links.reachable():
                     try:
                         if not await self._fetch_snapshot(node, project, base, path):
@@ -137,6 +152,9 @@ class BaseFiles:
                         return
                     except (Unreachable, RemoteError) as problem:
                         logger.info("node %s did not send an imported file: %s", node, problem)
+                        is_replaced |= isinstance(problem, RemoteError) and problem.code == BaseReplaced.code
+                if is_replaced:
+                    raise BaseReplaced(path)
                 await asyncio.sleep(RETRY_SECONDS)
         raise Unavailable(f"project {project}: no reachable node has the imported file that it starts from")
 
@@ -171,8 +189,17 @@ class BaseFiles:
     async def _handle_base(self, node: str, request: FetchBasePiece) -> BasePiece:
         path = self._path(request.project, request.base)
         if not path.exists():
+            if await asyncio.to_thread(self._has_dropped_entries, path.parent):
+                raise BaseReplaced(path)
             raise NotFound("imported file", request.base)
         return await asyncio.to_thread(_read, path, request.offset)
+
+    def _has_dropped_entries(self, folder: Path) -> bool:
+        try:
+            with self._files.reading_log(folder) as reader:
+                return read_start(reader) is not None
+        except (apsw.Error, Damaged):  # this node has no usable log of the project
+            return False
 
     async def _handle_snapshot(self, node: str, request: FetchBaseManifest) -> bytes | None:
         path = self._path(request.project, request.base)
@@ -184,7 +211,8 @@ class BaseFiles:
     def _path(self, project: str, base: str) -> Path:
         if not ID.match(project) or not HASH.match(base):
             raise NotFound("imported file", base)
-        return self._data / "projects" / project / f"base-{base}.db"
+        folder = self._data / "catalog" if project == CATALOG_ID else self._data / "projects" / project
+        return folder / f"base-{base}.db"
 
 
 def _append(path: Path, piece: bytes) -> None:

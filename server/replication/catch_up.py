@@ -26,7 +26,9 @@ from ..common.errors import NotFound, NotProcessed, Quarantined, ShareliteError,
 from ..project.project import Project
 from ..storage.files import Files
 from ..sync.log.digests import START, chain
+from ..sync.log.log_recovery import bases_of
 from ..sync.log.project_log import LogPosition, read_records
+from .base_files import BaseReplaced
 from .file_copies import FetchCopy, FetchLog, FileCopies, LogPage, StoredRecord
 from .local_replicas import LocalReplicas
 from .replica_folders import ReplicaFault
@@ -143,7 +145,13 @@ class CatchUp:
             self.installing = False
 
     async def _install(self, index: int) -> None:
-        await self.fetch(CATALOG_ID, index)
+        while True:
+            try:
+                await self.fetch(CATALOG_ID, index)
+                break
+            except (BaseReplaced, Unavailable) as problem:
+                logger.warning("the catalog was not copied, retrying: %s", problem)
+                await asyncio.sleep(1.0)
         await self._replicated_catalog.wait_for_index(CATALOG_ID, index)
         while not self._replicated_catalog.ready:
             await asyncio.sleep(POLL_SECONDS)
@@ -211,11 +219,14 @@ class CatchUp:
             page = await self._request_log(FetchLog(id, seq, index), sources)
             if page is None:
                 return  # the project was deleted
-            if page.digest != digest:
+            if not page.continues(digest):
                 raise LogDiverged(id, seq)
             for record in page.records:
                 if chain(digest, record.body) != record.digest:
                     raise ShareliteError(f"project {id}: another node sent a damaged entry {record.seq}")
+                if record.kind == "start":  # now, since the other node may replace these files after its next cut
+                    for base in bases_of(record.kind, record.body):
+                        await asyncio.to_thread(self._cluster.host.fetch_base, id, base.hash)
                 item = ProposedEntry(
                     id, page.epoch, b"", seq, digest[:DIGEST_BYTES], b"",
                     record.seq, record.kind, record.version, record.body,

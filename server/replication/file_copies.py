@@ -24,11 +24,12 @@ from ..cluster.node_messages import NodeMessage
 from ..common.errors import Damaged, NotFound, ShareliteError
 from ..project.project import Project
 from ..storage.files import Files
+from ..storage.project_databases import ERASING_MARKER
 from ..storage.snapshots.manifest import CHUNK, Manifest, decode, encode
 from ..sync.log import digests
 from ..sync.log.apply_changes import POSITION
 from ..sync.log.log_entry import EntryKind, LogRecord
-from ..sync.log.log_recovery import decode_base
+from ..sync.log.log_recovery import bases_of
 from ..sync.log.project_log import ProjectLog
 from ..sync.stored_tables import read_tables
 from .peer_snapshots import CHUNKS_PER_ANSWER, FetchChunks
@@ -66,6 +67,10 @@ class LogPage(Struct, frozen=True):
     epoch: str
     digest: bytes | None
     records: list[StoredRecord]
+
+    def continues(self, digest: bytes) -> bool:
+        """Whether the records can follow a log with this digest. A start record replaces any shorter log."""
+        return self.digest == digest or (bool(self.records) and self.records[0].kind == "start")
 
 
 class FetchLog(NodeMessage[LogPage], frozen=True):
@@ -198,15 +203,17 @@ class FileCopies:
 
     def _append(self, log: ProjectLog, path: Path, page: LogPage) -> None:
         """Append fetched records. Worker thread. Raises Damaged if they do not continue the local log."""
-        if page.epoch != log.epoch or page.digest != log.position.digest or not page.records:
+        if page.epoch != log.epoch or not page.continues(log.position.digest) or not page.records:
             raise Damaged(path.name, f"the log of another node does not continue after entry {log.position.seq}")
         chained = log.position.digest
         for record in page.records:
             chained = digests.chain(chained, record.body)
             if chained != record.digest:
                 raise Damaged(path.name, f"another node sent a damaged entry {record.seq}")
-            if record.kind == "base" and (base_file := decode_base(record.body)) is not None:
-                self._fetch_base(log.project, base_file.hash)  # the file must exist before the log refers to it
+            for base in bases_of(record.kind, record.body):
+                self._fetch_base(log.project, base.hash)
+            if record.kind in ("cut", "start"):
+                self._files.write(path.with_name(ERASING_MARKER), b"")
         log.receive_all([LogRecord(each.seq, each.kind, each.version, each.body) for each in page.records])
 
     def _move_into_place(self, folder: Path) -> None:

@@ -194,7 +194,7 @@ class DownloadAccess:
             await project.history.resolve_version(at)
         if form == "ndjson":
             version = at or project.version
-            lines = CommitReader(self._access, project, 0, memory).lines(version)
+            lines = CommitReader(self._access, project, project.history.dropped_version, memory).lines(version)
             return ExportedFile(form, version, project.epoch, {}, lines)
         export = await self._services.exports.export(project, client, form, at, excel)
         return ExportedFile(form, export.version, project.epoch, export.skipped, export.content)

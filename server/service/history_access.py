@@ -89,6 +89,12 @@ class DiffPage(Struct):
     tables_changed: int | None
 
 
+class RemainingHistory(Struct):
+    """`first_version`: the oldest version that the project still has."""
+
+    first_version: int
+
+
 class HistoryAccess:
     """Denied actions raise as `ProjectAccess.require`."""
 
@@ -117,6 +123,14 @@ class HistoryAccess:
     async def remove_name(self, id: int) -> None:
         async with self._access.hold(ProjectAction.NAME_VERSIONS) as project:
             await project.history.delete_name(id)
+
+    async def drop(self, before: int | str) -> RemainingHistory:
+        """Drop all versions before a version, given by number or name."""
+        async with self._access.hold(ProjectAction.DROP_HISTORY) as project:
+            await project.history.drop(before)
+            first = project.history.first_version
+        logger.info("history dropped", extra=self._access.log_fields(version=first))
+        return RemainingHistory(first)
 
     async def rollback(
         self, to: int | str, *, partial: bool, dry_run: bool, id: MutationId | None, tag: str | None

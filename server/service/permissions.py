@@ -31,6 +31,7 @@ class ProjectAction(Enum):
     CHANGE_TABLES = "owner", "create, alter and drop tables with SQL"
     UPDATE = "owner", "change its title, metadata and name, and make it public"
     SHARE = "owner", "list and change its members and links"
+    DROP_HISTORY = "owner", "drop its history before a version"
     DELETE = "owner", "delete it"
 
     def __init__(self, role: Role, description: str) -> None:

@@ -5,15 +5,16 @@ from __future__ import annotations
 import errno
 import json
 import logging
+import shutil
 import time
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any
 
 import apsw
 
-from ..common.errors import Damaged
+from ..common.errors import Damaged, Unavailable
 from ..common.model import Base
 from ..platforms import system
 from .files import ConnectionKind, Files
@@ -30,6 +31,10 @@ logger = logging.getLogger(__name__)
 TRUNCATE_MS = 200
 #: Marks a project whose log was rebuilt without some of its entries.
 HISTORY_LOST_MARKER = "history-lost"
+#: Exists while the files of a project may still contain dropped history.
+ERASING_MARKER = "erasing"
+#: Files that a repair has set aside, and those of an interrupted copy or rebuild.
+SET_ASIDE = ("*.db.damaged-*", "*.db.diverged*", "*.db.part*", "*.db.new*")
 #: The WHERE clause lets SQLite find the newest version through the index instead of scanning the log.
 NEWEST = "SELECT coalesce(max(version), 0) FROM entries WHERE version IS NOT NULL"
 
@@ -53,6 +58,8 @@ class ProjectDatabases:
         self.log_path = folder / "log.db"
         #: Exists if data.db must be set aside before it is opened again.
         self.damage_marker = folder / "data.db.unfit"
+        #: Whether the files may still contain dropped history.
+        self.is_erasing = (folder / ERASING_MARKER).exists()
         #: Number of the current file of search indexes; 0 until it is looked up.
         self._search = 0
         self._open: list[apsw.Connection] = []
@@ -155,6 +162,37 @@ class ProjectDatabases:
 
     def mark_history_lost(self) -> None:
         self._files.write(self.log_path.with_name(HISTORY_LOST_MARKER), b"")
+
+    def mark_erasing(self) -> None:
+        """Note durably that history is about to be dropped, so that erasing it continues after a restart."""
+        if not self.is_erasing:
+            self._files.write(self.log_path.with_name(ERASING_MARKER), b"")
+            self.is_erasing = True
+
+    def has_space_to_erase(self) -> bool:
+        """Whether the disk has room for a new base, and for rewriting both files."""
+        return shutil.disk_usage(self.log_path.parent).free > 3 * self.size() + 2 * self.log_path.stat().st_size
+
+    def add_base(self, path: Path, hash: str) -> None:
+        """Move a new base into place, durably."""
+        self._files.sync(path)
+        self._files.move(path, self.base_path(hash))
+
+    def finish_erasing(self, bases: Collection[str], has_lost_entries: bool) -> None:
+        """Delete the files that may contain dropped history, and then the marker. `bases`: the hashes of those that the
+        log needs. Call it after `truncate_wal` has succeeded. Raises Unavailable if Windows has one of them open."""
+        folder = self.log_path.parent
+        needed = {path for base in bases for path in (self.base_path(base), self.base_snapshot(base))}
+        unneeded = {path for pattern in ("base-*", *SET_ASIDE) for path in folder.glob(pattern)} - needed
+        for path in unneeded:
+            self._files.discard(path)
+        if any(path.exists() for path in unneeded):
+            raise Unavailable("a reader still uses the files of the project")
+        self._files.sync_folder(folder)
+        if not has_lost_entries:
+            self._files.remove(folder / HISTORY_LOST_MARKER)
+        self._files.remove(folder / ERASING_MARKER)
+        self.is_erasing = False
 
     def search(self) -> apsw.Connection:
         """Open the search indexes for writing, with `data.db` attached read-only. The caller closes the connection."""
@@ -260,19 +298,21 @@ class ProjectDatabases:
     def reset_to_base(self, base: Base) -> None:
         """Replace data.db with a copy of the base. Raises Damaged if the base does not match its hash, and OSError."""
         self._close_writer()
+        self._published_at = NO_MARK
+        self.dirty_pages.invalidate()
         self._remove_database(self.data_path)
         self.delete_search()
-        self.generation += 1
         self._files.sync_folder(self.data_path.parent)
         manifest = self._files.read(self.base_snapshot(base.hash)) if base.snapshot else None
         if manifest is None or self._chunks is None:
             self._files.copy(self.base_path(base.hash), self.data_path, base.hash, base.snapshot)
         else:
             self._chunks.assemble(decode(manifest, str(self.base_snapshot(base.hash))), self.data_path)
+        self.generation += 1  # last, so that readers keep the former file until there is a new one
 
     def truncate_wal(self) -> bool:
-        """Empty the write-ahead logs before closing, so that the next start is faster. Returns whether both files are
-        synced.
+        """Empty the write-ahead logs, so that the next start is faster and their old pages are gone. Returns whether
+        both files are synced.
 
         An open reader may still need the log; it is then kept until next time.
         """
@@ -284,11 +324,16 @@ class ProjectDatabases:
                 return False
         is_synced = self._writer is not None
         for connection in [*self._open, *([self._writer] if self._writer else [])]:
+            timeout = connection.pragma("busy_timeout")
             connection.set_busy_timeout(TRUNCATE_MS)
             try:
                 connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
             except apsw.BusyError:
                 is_synced = False
+            finally:
+                connection.set_busy_timeout(timeout)
+        self._log_wal.restart()
+        self._data_wal.restart()
         return is_synced
 
     def overlay(self, seq: int) -> WalOverlay:

@@ -45,6 +45,10 @@ class WalPreallocator:
         """Track the commits of a connection. This disables SQLite's automatic checkpoints."""
         connection.set_wal_hook(self._on_commit)
 
+    def restart(self) -> None:
+        """Call this when the log has been truncated."""
+        self.frames = self._allocated = 0
+
     def _on_commit(self, connection: apsw.Connection, database: str, frames: int) -> int:
         self.frames = frames
         try:

@@ -23,3 +23,16 @@ def transaction(connection: apsw.Connection) -> Iterator[None]:
         if connection.in_transaction:
             connection.execute("ROLLBACK")
         raise
+
+
+def vacuum(connection: apsw.Connection) -> None:
+    """Rewrite a database without the remains of deleted values. `secure_delete` is not enough: it misses the copies
+    that stay in a page when its cells move to another one. Needs free disk space of twice the file's size."""
+    attached = connection.limit(apsw.SQLITE_LIMIT_ATTACHED, 1)  # VACUUM attaches its temporary copy
+    temp_store = connection.pragma("temp_store")
+    try:
+        connection.pragma("temp_store", "FILE")
+        connection.execute("VACUUM")
+    finally:
+        connection.limit(apsw.SQLITE_LIMIT_ATTACHED, attached)
+        connection.pragma("temp_store", temp_store)

@@ -1,4 +1,4 @@
-"""Forking and restoring, with a crash or a full disk between any two steps (SPEC H)."""
+"""Forking, restoring and dropping history, with a crash or a full disk between any two steps (SPEC H)."""
 
 from __future__ import annotations
 
@@ -12,11 +12,13 @@ import pytest
 
 from sharelite.catalog.catalog import Catalog
 from sharelite.catalog.catalog_records import ProjectSettings
+from sharelite.catalog.data_verifier import Verifier
 from sharelite.common.errors import ShareliteError
 from sharelite.common.model import Edit, Mutation, Operation
 from sharelite.storage.snapshots.snapshot_store import SnapshotStores
 from tests.crash.test_project_deletion import Scenario, folders, run
 from tests.support.faulty_disk import FaultyFiles, Steps
+from tests.support.markers import files_with, sweep_chunks
 from tests.support.write_pipelines import SCENE, insert, update
 from tests.unit.project.test_history_random import State, state
 
@@ -132,3 +134,55 @@ def test_forks_and_restores_are_atomic_on_a_full_disk(before: Path, tmp_path: Pa
         assert folders(data) == 2, f"after step {step}"
         shutil.rmtree(data)
     assert step > 12, f"only {step} steps"
+
+
+@pytest.mark.parametrize("stride", [11, pytest.param(1, marks=pytest.mark.long)])
+def test_dropping_history_continues_after_the_process_is_killed(
+    before: Path, tmp_path: Path, stride: int
+) -> None:  # H15
+    async def prepare(catalog: Catalog, snapshot_stores: SnapshotStores) -> str:
+        id = catalog.projects.resolve("Rome").id
+        async with catalog.hold(id) as project:
+            await project.mutate(edit(insert("note", "c", text="zq7marker")))
+            await project.snapshot()
+            await project.mutate(edit(update("note", "c", text="clean")))
+            await project.mutate(edit(insert("note", "d")))
+        return id
+
+    async def drop(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
+        async with catalog.hold(id) as project:
+            steps.count = 0
+            steps.at = step
+            await project.history.drop(5)
+            await project.history.erase_dropped()
+
+    async def continue_erasing(catalog: Catalog, snapshot_stores: SnapshotStores) -> int:
+        for each in catalog.projects_being_erased():
+            async with catalog.hold(each) as project:
+                await project.history.erase_dropped()
+        version, found = await rows(catalog, id)
+        assert version == 6 and found["note", ("c",)] == {"text": "clean"}
+        sweep_chunks(snapshot_stores, data)
+        async with catalog.hold(id) as project:
+            return project.history.first_version
+
+    shutil.copytree(before, tmp_path / "prepared")
+    id = run(tmp_path / "prepared", prepare)
+    step = random.randrange(1 - stride, 1)
+    killed = True
+    while killed:
+        step += stride
+        data = shutil.copytree(tmp_path / "prepared", tmp_path / str(step))
+        child = os.fork()
+        if not child:
+            try:
+                steps = Steps()
+                run(data, drop, FaultyFiles(steps))
+            finally:
+                os._exit(0)
+        killed = os.WIFSIGNALED(os.waitpid(child, 0)[1])
+        first = run(data, continue_erasing)
+        assert first == (1 if files_with("zq7marker", data) else 5), f"after step {step}"
+        assert Verifier(data, lambda *_: None).run(replay=True) == [], f"after step {step}"
+        shutil.rmtree(data)
+    assert first == 5 and step > 12, f"only {step} steps"

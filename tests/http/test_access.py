@@ -186,6 +186,7 @@ TABLE = [
 
     #     none bad  pub  othr crea read part edit own  mrea mown lrea ledi adm
     Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"GET {P}/history"),
+    Case("401  401  401  404  404  403  403  403  ok   403  ok   403  403  ok", f"DELETE {P}/history?before=1"),
     Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"GET {P}/diff?from=1"),
     Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"GET {P}/versions"),
     Case("401  401  401  404  404  403  403  ok   ok   403  ok   403  ok   ok", f"POST {P}/versions",

@@ -20,8 +20,8 @@ from ..text_table import print_table
 def history(context: click.Context, url: str, token: str | None) -> None:
     """Show the history of a project, name versions, compare them, roll back and merge.
 
-    Every commit creates a version that is kept. A rollback is a new commit: open editors receive it, and you can undo
-    it with another rollback. Refer to a version by its number or its name.
+    Every commit creates a version that is kept until you drop it. A rollback is a new commit: open editors receive it,
+    and you can undo it with another rollback. Refer to a version by its number or its name.
 
     \b
     Examples:
@@ -33,6 +33,7 @@ def history(context: click.Context, url: str, token: str | None) -> None:
       sharelite history rollback plan 41
       sharelite projects fork plan "Plan B" --version 41
       sharelite history merge plan "Plan B"
+      sharelite history drop plan --before "Before the review"
     """
     context.obj = context.with_resource(RemoteServer(url, token))
 
@@ -78,6 +79,8 @@ def log(
     print_table(("Version", "When", "Who", "What", ""), rows)
     if found["next"]:
         click.echo(f"show older commits with --before {found['next']}", err=True)
+    elif found["first_version"] > 1:
+        click.echo(f"the history before version {found['first_version']} was dropped", err=True)
 
 
 @history.command()
@@ -200,6 +203,24 @@ def merge(server: RemoteServer, project: str, other: str, prefer: str | None, dr
         click.echo(f"{unlisted:,} more conflicts", err=True)
     if result["changed"]:
         click.echo(f"merged as version {result['version']}; {_undo_hint(project, result)}")
+
+
+@history.command()
+@click.argument("project")
+@click.option("--before", required=True, metavar="VERSION", help="The oldest version to keep: a number or a name.")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+@pass_server
+def drop(server: RemoteServer, project: str, before: str, yes: bool) -> None:
+    """Drop all versions before a version, for good.
+
+    Their values and names are also removed from the backup. The current rows do not change, and forks keep their own
+    copies.
+    """
+    path = _project_path(server, project)
+    if not yes:
+        click.confirm(f"Drop the history of {project} before {before}? This cannot be undone", abort=True, err=True)
+    result = server.request("DELETE", f"{path}/history?{urlencode({'before': before})}")
+    click.echo(f"the history begins at version {result['first_version']}")
 
 
 def _undo_hint(project: str, result: dict[str, Any]) -> str:

@@ -16,7 +16,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from ...common.cancellation import uncancelled
-from ...common.errors import NotLeading, Rejected, Unavailable
+from ...common.errors import HistoryDropped, NotLeading, Rejected, Unavailable
 from ...common.model import (
     Base,
     Change,
@@ -43,7 +43,7 @@ from ...sync.history.named_versions import list_named_versions
 from ...sync.history.version_diff import VersionDiff, inverse
 from ...sync.log.apply_changes import contract_changes
 from ...sync.log.log_entry import LogEntry
-from ...sync.log.project_log import LogPosition, is_known_id, read_commits
+from ...sync.log.project_log import LogPosition, is_known_id, last_lost_entry, read_commits
 from ...sync.mutations.open_transaction import OpenTransaction
 from ...sync.wire_format import decode_commit
 from ..contract_change import lost_values
@@ -110,6 +110,69 @@ class History:
         self._cached_diff: VersionDiff | None = None
         self._cache_cleanup = ExitStack()
 
+    @property
+    def dropped_version(self) -> int:
+        """The last version whose commit was dropped; 0 if the project has its whole history."""
+        return self._pipeline.dropped_version
+
+    @property
+    def first_version(self) -> int:
+        """The oldest version that can be read."""
+        return max(1, self.dropped_version)
+
+    @property
+    def start_seq(self) -> int:
+        """The last entry that was removed from this node's log; 0 if it has all of them."""
+        return self._pipeline.start_seq
+
+    @property
+    def needs_erasing(self) -> bool:
+        """Whether the files of this node may still contain dropped history."""
+        return self._pipeline.needs_erasing
+
+    def require_kept(self, version: int) -> None:
+        """Raises HistoryDropped for a version before the first one."""
+        if version < self.dropped_version:
+            raise HistoryDropped(self.dropped_version)
+
+    @uncancelled
+    async def drop(self, before: int | str) -> None:
+        """Drop all versions before a version or named version; `erase_dropped` then removes them from the files of each
+        node. Dropping them again changes nothing. Raises what `resolve_version` raises, NotProcessed."""
+        project = self._project
+        if isinstance(before, int) and 1 <= before <= self.first_version:
+            return
+        version = await self.resolve_version(before)
+        if await project.readers.log(last_lost_entry):  # raises unless the version can become the base
+            await self.snapshot(version)
+        async with project.exclusive():
+            await project.append_entry(partial(self._pipeline.drop_history, version))
+            project.feed.drop(self.dropped_version)
+        self._clear_cache()
+
+    @uncancelled
+    async def erase_dropped(self) -> None:
+        """Remove dropped history from the files of this node. Each step can be repeated after a crash. One call at a
+        time. Raises Unavailable, Damaged, OSError."""
+        project = self._project
+        pipeline = self._pipeline
+        while self.needs_erasing:
+            if 0 < project.snapshots.newest_version < self.dropped_version:  # clients cannot continue from that one
+                await project.snapshot()
+            cut = pipeline.cut
+            if cut is not None and cut.seq > pipeline.start_seq:
+                record = await project.readers.run(self._publisher.past_snapshots.create_start, cut)
+                async with self._snapshot_lock, project.exclusive():
+                    await project.run_exclusive(partial(pipeline.start_log_at, record))
+            start_seq = pipeline.start_seq
+            async with self._snapshot_lock:
+                await project.snapshots.retire_before_cut()
+            await project.readers.delete_search()
+            async with project.exclusive():
+                if (pipeline.cut, pipeline.start_seq) == (cut, start_seq):  # else more was dropped meanwhile
+                    await project.run_exclusive(pipeline.erase_remains)
+            project.report_change()
+
     async def named_versions(self) -> list[NamedVersion]:
         """All named versions, sorted by version."""
         return await self._project.readers.log(list_named_versions)
@@ -122,6 +185,8 @@ class History:
             number = position.version if version is None else version
             if not 1 <= number <= position.version:
                 raise Rejected("version_gone", f"there is no version {number}; the project is at {position.version}")
+            if number < self.dropped_version:
+                raise Rejected(HistoryDropped.code, str(HistoryDropped(self.dropped_version)))
             if (duplicate := _find_by_name(existing, name)) is not None:
                 if duplicate.version == number and version is not None:
                     raise _Unchanged(duplicate)
@@ -155,8 +220,8 @@ class History:
         await self._append_named_version(named_version)
 
     async def resolve_version(self, version: int | str) -> int:
-        """Resolve a version number or the name of a named version. Raises Rejected `not_found`, VersionGone, and
-        Unavailable on a node that is behind and cannot catch up."""
+        """Resolve a version number or the name of a named version. Raises Rejected `not_found`, VersionGone,
+        HistoryDropped, and Unavailable on a node that is behind and cannot catch up."""
         if isinstance(version, str):
             found = _find_by_name(await self.named_versions(), version)
             if found is None:
@@ -165,6 +230,7 @@ class History:
         await self._project.catch_up_to(version)
         if not 1 <= version <= self._project.version:
             raise VersionGone(version, self._project.version)
+        self.require_kept(version)
         return version
 
     async def snapshot(self, version: int) -> Snapshot:
@@ -176,6 +242,7 @@ class History:
             if newest.manifest.version == version:  # else another client has committed meanwhile
                 return newest
         async with self._snapshot_lock, self._build_limit:  # waiting must not occupy a reader thread
+            self.require_kept(version)
             return await self._project.readers.run(self._publisher.past_snapshots.snapshot, version)
 
     async def contract(self, version: int | None) -> Contract:

@@ -19,6 +19,7 @@ from ...processes.budget import Reservation
 from ...sql.reads import consistent_read
 from ...sql.statement_runner import StatementRunner
 from ...sync.history.database_diff import StoredRows
+from ...sync.history.log_start import fork_source
 from ...sync.history.row_history import find_merges
 from ...sync.history.row_merge import MergeConflict, MergeResult, Prefer, merge_changes
 from ...sync.history.version_diff import VersionDiff, combine_changes, inverse
@@ -135,8 +136,12 @@ async def _changes_since_base(project: Project, other: Project, end: int, memory
         raise Rejected(
             "contract_changed", "the projects have different contracts; upgrade both to the same contract first"
         )
-    ours, theirs = [await each.readers.log(partial(commit_at, 1)) for each in (project, other)]
-    start = _fork_point(project, other, ours.source, theirs.source)
+    ours, theirs = [await each.readers.log(fork_source) for each in (project, other)]
+    start = _fork_point(project, other, ours, theirs)
+    for each, version, whose in ((project, start[0], "this project"), (other, start[1], "the other project")):
+        if version < each.history.dropped_version:
+            why = f"the history of {whose} was dropped before version {each.history.first_version}"
+            raise Rejected("version_gone", f"{why}, and a merge needs it from version {version}; create a new fork")
     last_merge = _last_merge(await project.readers.compare(partial(find_merges, start[0], project.version)), other)
     last_merge_back = _last_merge(await other.readers.compare(partial(find_merges, start[1], end)), project)
     common = max(start[0], last_merge[0], last_merge_back[1])

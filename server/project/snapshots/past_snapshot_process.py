@@ -1,14 +1,17 @@
-"""The process that builds the snapshot of a past version. See `past_snapshots.py` for the server's side."""
+"""The process that builds the rows of a past version. See `past_snapshots.py` for the server's side."""
 
 from __future__ import annotations
 
 import errno
+import shutil
+from contextlib import closing
 from pathlib import Path
 
 import apsw
 from msgspec import Struct
 
 from ...common.errors import Damaged, Rejected
+from ...common.model import Base
 from ...platforms import system
 from ...processes.worker_process import Request, serve
 from ...storage.files import Files
@@ -16,10 +19,17 @@ from ...storage.snapshots.chunk_store import ChunkStore
 from ...storage.snapshots.copy_on_write import Below, CopyOnWrite, PlainFile, altered
 from ...storage.snapshots.manifest import read_manifest
 from ...storage.snapshots.snapshot_vfs import SnapshotVfsFile
+from ...sync.history.log_start import create_start
 from ...sync.history.past_rows import PastState, apply_until
 from ...sync.log.apply_changes import DatabaseWriter, Mismatch, create_position_table
+from ...sync.log.dropped_history import file_hash
+from ...sync.log.log_entry import Cut, LogRecord
+from ...sync.sqlite_transaction import vacuum
 
 MAX_MEMORY_BYTES = 2 << 30
+#: The files that `build_start` writes.
+NEW_BASE = "base-rows.new"
+NEW_CARRYOVER = "base-carryover.new"
 
 
 class PastSnapshotTask(Struct, frozen=True):
@@ -61,6 +71,35 @@ class PastSnapshotBuilder:
         except apsw.FullError:
             raise OSError(errno.ENOSPC, "the disk is full") from None
 
+    def build_start(self, request: Request, task: PastSnapshotTask, cut: Cut) -> LogRecord:
+        """Write the base and the carryover of a cut to the folder `scratch`, and return the start record. Raises
+        Damaged, OSError, apsw errors."""
+        system.limit_resources(task.seconds, memory=MAX_MEMORY_BYTES)
+        with closing(Files().log(Path(task.log), read_only=True)) as log:
+            try:
+                rows = _write_base(task, cut, log, Path(task.scratch) / NEW_BASE)
+            except Mismatch as problem:
+                raise Damaged(task.log, f"does not lead to version {cut.version}: {problem}") from None
+            return create_start(log, cut, rows, Path(task.scratch) / NEW_CARRYOVER)
+
+
+def _write_base(task: PastSnapshotTask, cut: Cut, log: apsw.Connection, path: Path) -> Base:
+    """Write the rows of the cut's version, at the position before the start record."""
+    files = Files()
+    if task.snapshot is not None:
+        ChunkStore(files, Path(task.chunks)).assemble(read_manifest(task.snapshot), path)
+    elif task.base is not None:
+        shutil.copyfile(task.base, path)
+    with closing(files.data(path, "apply")) as connection:
+        connection.pragma("journal_mode", "TRUNCATE")
+        connection.pragma("synchronous", "OFF")
+        create_position_table(connection, task.project, task.epoch)
+        writer = DatabaseWriter(connection, task.project, task.epoch)
+        apply_until(writer, log, task.target)
+        writer.advance(writer.position._replace(seq=cut.seq - 1))
+        vacuum(connection)
+    return Base(file_hash(path), path.stat().st_size, writer.row_digest)
+
 
 def _build(task: PastSnapshotTask) -> PastSnapshot:
     files = Files()
@@ -75,6 +114,7 @@ def _build(task: PastSnapshotTask) -> PastSnapshot:
         with altered(files, file) as connection:
             create_position_table(connection, task.project, task.epoch)
             writer = DatabaseWriter(connection, task.project, task.epoch)
+            writer.set_identity()
             at = apply_until(writer, log, task.target)
             position = writer.position
         with chunks.batch() as batch:

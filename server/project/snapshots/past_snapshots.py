@@ -6,8 +6,10 @@ Call it on a reader thread: it blocks until the snapshot is ready. Commits conti
 from __future__ import annotations
 
 import threading
-from contextlib import closing
+from contextlib import closing, nullcontext
 from typing import Any
+
+from msgspec.structs import replace
 
 from ...common.errors import Damaged, Rejected, Unavailable
 from ...common.model import Base
@@ -20,14 +22,18 @@ from ...storage.snapshots.copy_on_write import CopyOnWrite, altered
 from ...storage.snapshots.manifest import FORMAT, Manifest, Snapshot
 from ...storage.snapshots.snapshot_store import Snapshots
 from ...storage.snapshots.snapshot_vfs import SnapshotVfsFile
-from ...sync.history.past_rows import find_state
+from ...sync.history.past_rows import PastState, find_state, is_between_entries
 from ...sync.log.apply_changes import detach_base
+from ...sync.log.log_entry import Cut, LogRecord
+from ...sync.log.log_recovery import bases_of
 from ...sync.log.project_log import read_base
-from .past_snapshot_process import PastSnapshot, PastSnapshotTask
+from .past_snapshot_process import NEW_BASE, NEW_CARRYOVER, PastSnapshot, PastSnapshotTask
 
 #: Limit of processor seconds for one snapshot, and the factor that gives the wall-clock limit.
 CPU_SECONDS = 120
 WALL_CLOCK_FACTOR = 4
+#: No request waits for the base of a cut, and a project cannot avoid a long replay.
+CUT_CPU_SECONDS = 3600
 
 
 class PastSnapshots:
@@ -69,14 +75,32 @@ class PastSnapshots:
         manifest = Manifest(FORMAT, "", "", 0, 0, snapshot.manifest.at, file.xFileSize(), PAGE_SIZE, hashes)
         return Base(manifest.hash, manifest.size, rows, snapshot=True), manifest, contract
 
-    def _build(self, version: int) -> Snapshot:
-        log = self._databases.log_reader()
-        try:
+    def create_start(self, cut: Cut) -> LogRecord:
+        """Write the base and the carryover of a cut, durably, and return the start record that names them. One call at
+        a time. Raises Rejected `over_budget`, Damaged, Unavailable, OSError."""
+        folder = self._databases.log_path.parent
+        for path in folder.glob("base-*.new*"):  # of an interrupted attempt
+            path.unlink()
+        task, source = self._task(cut.version)
+        task = replace(task, scratch=str(folder), seconds=CUT_CPU_SECONDS)
+        with nullcontext() if source is None else self._snapshots.reading(source):
+            record: LogRecord = _run("build_start", task, self._cancelled, cut)
+        for name, base in zip((NEW_BASE, NEW_CARRYOVER), bases_of(record.kind, record.body), strict=True):
+            self._databases.add_base(folder / name, base.hash)
+        return record
+
+    def _task(self, version: int) -> tuple[PastSnapshotTask, Snapshot | None]:
+        """How to build a version, and the snapshot that this starts from."""
+        with closing(self._databases.log_reader()) as log:
             state = find_state(log, version)
             base = read_base(log)
-        finally:
-            log.close()
-        earlier = [name for name in self._snapshots.names() if name.seq <= state.seq and name.version <= version]
+            earlier = [
+                name
+                for name in self._snapshots.names()
+                if name.seq <= state.seq
+                and name.version <= version
+                and is_between_entries(log, PastState(name.seq, name.version))
+            ]
         start = self._snapshots.load(earlier[-1]) if earlier else None
         source = None if start is None else self._snapshots.path(start)
         if source is None and base is not None and self._databases.base_snapshot(base.hash).exists():
@@ -93,8 +117,12 @@ class PastSnapshots:
             None if source is None else str(source),
             None if source is not None or base is None else str(self._databases.base_path(base.hash)),
         )
+        return task, start
+
+    def _build(self, version: int) -> Snapshot:
+        task, start = self._task(version)
         with self._chunks.batch(everything=True):
-            built = _run(task, self._cancelled)
+            built: PastSnapshot = _run("build", task, self._cancelled)
             at = built.at or (0 if start is None else start.manifest.at)
             return self._snapshots.add(
                 Manifest(
@@ -104,15 +132,13 @@ class PastSnapshots:
             )  # fmt: skip
 
 
-def _run(task: PastSnapshotTask, cancelled: threading.Event) -> PastSnapshot:
+def _run(method: str, task: PastSnapshotTask, cancelled: threading.Event, *arguments: object) -> Any:
     """Run the process. Raises Rejected, Damaged, and Unavailable if the project closes or the disk fails."""
     version = task.target.version
     with closing(WorkerProcess(f"{__package__}.past_snapshot_process")) as process:
         try:
-            built: PastSnapshot = process.run(
-                "build", task, cancelled=cancelled, progress_timeout=task.seconds * WALL_CLOCK_FACTOR
-            )
-            return built
+            timeout = task.seconds * WALL_CLOCK_FACTOR
+            return process.run(method, task, *arguments, cancelled=cancelled, progress_timeout=timeout)
         except Cancelled:
             raise Unavailable("the project is being closed") from None
         except (Rejected, Damaged):

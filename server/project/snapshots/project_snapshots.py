@@ -70,10 +70,17 @@ class ProjectSnapshots:
         """
         project = self._project
         async with self._build_lock:
+            if not self._publisher.is_after_cut(manifest.seq):
+                return
             async with project.exclusive():
                 await project.run_exclusive(self._publisher.discard_dirty_pages)
             await project.readers.run(self._publisher.snapshots.add, manifest)
             project.report_change()
+
+    async def retire_before_cut(self) -> None:
+        """See `Publisher.retire_before_cut`."""
+        async with self._build_lock:
+            await self._project.readers.run(self._publisher.retire_before_cut)
 
     def cancel(self) -> None:
         """Abort the snapshot that is being built, because the project is closing."""

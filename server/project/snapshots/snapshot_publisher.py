@@ -11,7 +11,7 @@ import logging
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from typing import Any
 
 import apsw
@@ -145,6 +145,21 @@ class Publisher:
                 self.snapshots.resolve_staged(logged)
             finally:
                 reader.close()
+
+    def retire_before_cut(self) -> None:
+        """Retire all snapshots that may contain remains of dropped values: all but those of data.db after the cut, when
+        it was rewritten. Reader thread; do not call it during a publication."""
+        self.recover()
+        with closing(self._databases.log_reader()) as reader:
+            clean = {(each.seq, each.hash) for each in published_snapshots(reader) if self.is_after_cut(each.seq)}
+        for name in self.snapshots.names():
+            if (name.seq, name.hash) not in clean:
+                self.snapshots.retire(name)
+
+    def is_after_cut(self, seq: int) -> bool:
+        """Whether data.db was free of dropped values at this entry."""
+        cut = self._pipeline.cut
+        return seq >= max(self._pipeline.start_seq, 0 if cut is None else cut.decided)
 
     def newest(self) -> Snapshot | None:
         """The newest snapshot. If its manifest is damaged, returns None, so that a new one is built. Reader thread."""

@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from ...common.json_values import decode_value
 from ...common.model import Key
+from ..log.dropped_history import dropped_version
 from ..log.project_log import read_commits
 from ..log.schema_steps import rewrites_rows
 
@@ -36,11 +37,11 @@ _decode_commit = msgspec.json.Decoder(_Commit).decode
 def changed_keys(log: apsw.Connection, after: int, version: int, tables: Collection[str]) -> KeysByTable | None:
     """Return the keys of the rows changed in `tables` after version `after`, up to `version`.
 
-    None means that any row may have changed: there were too many changes, a commit rewrote tables, or the log ends too
-    early.
+    None means that any row may have changed: there were too many changes, a commit rewrote tables, or the log lacks
+    some of the commits.
     """
     found: KeysByTable = {table: set() for table in tables}
-    if version - after > MAX_TRACKED:
+    if version - after > MAX_TRACKED or after < dropped_version(log):
         return None
     while after < version:
         page = read_commits(log, after, min(PAGE, version - after), PAGE_BYTES)

@@ -12,7 +12,7 @@ import apsw
 
 from ...common.errors import Rejected
 from ..log.apply_changes import DatabaseWriter
-from ..log.project_log import entries_after, published_snapshots
+from ..log.project_log import VERSION_AT, entries_after, published_snapshots
 from ..wire_format import decode_commit
 
 #: The first entry that reached or passed a version.
@@ -37,6 +37,11 @@ def find_state(log: apsw.Connection, version: int) -> PastState:
     if row is None:
         raise Rejected("version_gone", f"the log has no version {version}")
     return PastState(row[0] if row[1] == version else row[0] - 1, version)
+
+
+def is_between_entries(log: apsw.Connection, state: PastState) -> bool:
+    """Whether the log can be continued from a state. It cannot if the state has only some commits of an entry."""
+    return bool(log.execute(VERSION_AT, (state.seq,)).get == state.version)
 
 
 def apply_until(writer: DatabaseWriter, log: apsw.Connection, target: PastState) -> int:

@@ -12,6 +12,7 @@ import msgspec
 from msgspec import Struct
 
 from ...common.model import ContractChange, EncodedCommit, Key, MergeSource
+from ..log.dropped_history import dropped_version
 from ..log.project_log import read_commits
 from ..wire_format import encode_json, encode_key
 
@@ -41,10 +42,12 @@ class _CommitWithChanges(CommitSummary, frozen=True):
 
 
 class Page(Struct, frozen=True):
-    """A page of commits, newest first. `next` is the `before` value of the next page; None: no more commits."""
+    """A page of commits, newest first. `next` is the `before` value of the next page; None: no more commits.
+    `first_version`: the oldest version that can be read; it is greater than 1 if history was dropped."""
 
     commits: list[dict[str, Any]]
     next: int | None
+    first_version: int
 
 
 _decode = msgspec.json.Decoder().decode
@@ -131,19 +134,20 @@ def _scan_backwards(
 ) -> Page:
     found: list[dict[str, Any]] = []
     deadline = time.monotonic() + PAGE_SECONDS
-    while before > 1 and len(found) < limit and time.monotonic() < deadline:
-        for each in reversed(_commits_before(log, before, PAGE)):
+    dropped = dropped_version(log)
+    while before > dropped + 1 and len(found) < limit and time.monotonic() < deadline:
+        for each in reversed(_commits_before(log, before, min(PAGE, before - 1 - dropped))):
             before = each.version
             if (one := describe(each)) is not None:
                 found.append(one)
                 if len(found) >= limit:
                     break
-    return Page(found, before if before > 1 else None)
+    return Page(found, before if before > dropped + 1 else None, max(1, dropped))
 
 
 def _commits_before(log: apsw.Connection, before: int, count: int) -> list[EncodedCommit]:
     """Return some of the commits directly before a version, in order."""
-    start = max(0, before - 1 - count)
+    start = before - 1 - count
     found: list[EncodedCommit] = []
     while start + 1 < before:
         found = read_commits(log, start, before - 1 - start, PAGE_BYTES)

@@ -17,7 +17,7 @@ import msgspec
 from ...common.errors import Damaged, NotProcessed, is_damage
 from ...common.model import Base, Change, Commit, ContractChange, Key, NameChanges, Row, Value
 from ..mutations import row_sql
-from ..sqlite_transaction import transaction
+from ..sqlite_transaction import transaction, vacuum
 from ..stored_tables import StoredTable, read_tables
 from . import digests
 from .log_entry import LogEntry
@@ -31,6 +31,7 @@ INSERT_INITIAL_ROWS = """INSERT INTO "_sharelite"(id, project, epoch, seq, versi
   VALUES(1,?,?,?,?,?,?),(2,NULL,NULL,NULL,NULL,NULL,NULL)"""
 POSITION = 'SELECT seq, version, log_digest, row_digest FROM "_sharelite" WHERE id=1'
 ADOPT = 'UPDATE "_sharelite" SET project=?, epoch=? WHERE id=1 AND project IS NULL'
+SET_IDENTITY = 'UPDATE "_sharelite" SET project=?1, epoch=?2 WHERE id=1 AND (project!=?1 OR epoch!=?2)'
 DETACH = 'UPDATE "_sharelite" SET project=NULL, epoch=NULL, seq=?, version=?, log_digest=? WHERE id=1'
 SET_POSITION = 'UPDATE "_sharelite" SET seq=?, version=?, log_digest=?, row_digest=? WHERE id=1'
 SET_CONTRACT = 'UPDATE "_sharelite" SET contract_hash=?, contract=?, version=? WHERE id=2'
@@ -180,7 +181,11 @@ class DatabaseWriter:
                 f"entry {to.seq} follows version {entry.base_version}, this database is at {self.position.version}"
             )
         try:
+            if entry.cut is not None and not self._in_batch:  # before the position moves, so that a crash repeats it
+                vacuum(self._connection)
             with self._transaction():
+                if entry.start is not None:
+                    self.set_identity()
                 total = self.row_digest
                 for commit in commits:
                     total = self._commit(commit, total)
@@ -194,6 +199,10 @@ class DatabaseWriter:
             raise Mismatch(f"entry {to.seq} cannot be applied: {type(problem).__name__}: {problem}") from problem
         self.position = to
         self.row_digest = total
+
+    def set_identity(self) -> None:
+        """Assign the base of a cut to this log. It names another project or epoch if the log was restored."""
+        self._connection.execute(SET_IDENTITY, self._identity)
 
     def apply_partial(self, commits: Iterable[Commit]) -> None:
         """Apply only the first commits of an entry, to show a version inside it.

@@ -18,6 +18,8 @@ from ..stored_tables import StoredTable
 
 MODULUS = 2**128
 START = bytes(32)
+#: The first bytes of a start record: a msgpack array of seven fields, format 1, and the kind.
+START_RECORD = b"\x97\x01\xa5start"
 
 _pack = msgpack.Packer(use_bin_type=True).pack
 #: Cache of packed table and column names.
@@ -67,5 +69,8 @@ def table_digest(
 
 
 def chain(previous: bytes, body: bytes) -> bytes:
-    """Return the log digest after one more entry."""
+    """Return the log digest after one more record. A start record states it, since the entries that led to it are gone;
+    a checksum follows, so that damage gives another digest."""
+    if body.startswith(START_RECORD) and hashlib.sha256(body[:-32]).digest() == body[-32:]:
+        return body[-64:-32]
     return hashlib.sha256(previous + body).digest()

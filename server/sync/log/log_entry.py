@@ -8,6 +8,8 @@ Formats, as msgpack arrays:
     [format, "publish", seq, base version, at]     asks every node for a snapshot of this seq
     [format, "published", seq, base version, at, [seq, version, hash]]            the hash of that snapshot
     [format, "named_version", seq, base version, at, [id, name, version, at, by]]     names a version
+    [format, "cut", seq, base version, at, [seq, version]]                        drops the history before a version
+    [format, "start", seq, base version, at, start, digest + checksum]            replaces all entries up to `seq`
 
 A later `named_version` entry with the same id renames the version, or removes its name if `name` is empty.
 
@@ -17,6 +19,7 @@ entry larger than `PART_BYTES` is split into several records and takes effect wi
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Sequence
 from typing import Any, Literal, NamedTuple
 
@@ -24,7 +27,17 @@ import msgpack
 import msgspec
 from msgspec import Struct
 
-from ...common.model import Commit, EncodedCommit, MutationId, NamedVersion, Outcome, Rejection, SkippedRows
+from ...common.model import (
+    Base,
+    Commit,
+    EncodedCommit,
+    MergeSource,
+    MutationId,
+    NamedVersion,
+    Outcome,
+    Rejection,
+    SkippedRows,
+)
 
 FORMAT = 1
 #: Size of one part in bytes. Raft carries at most 1 MiB, including its own data.
@@ -32,7 +45,7 @@ PART_BYTES = 768 << 10
 #: Format, kind, seq, base version and time fit into this many bytes at the start of an entry.
 HEAD_BYTES = 64
 
-EntryKind = Literal["commits", "part", "base", "publish", "published", "named_version", "lost"]
+EntryKind = Literal["commits", "part", "base", "publish", "published", "named_version", "cut", "start", "lost"]
 OUTCOME_KINDS: tuple[Literal["committed", "no_op", "rejected"], ...] = ("committed", "no_op", "rejected")
 
 _decode_rejection = msgspec.json.Decoder(Rejection).decode
@@ -59,6 +72,31 @@ class Published(Struct, frozen=True, gc=False):
     hash: str
 
 
+class Cut(Struct, frozen=True, gc=False):
+    """The decision to drop the commits up to `version`, and the entries up to `seq`. `decided`: the seq of the `cut`
+    entry itself."""
+
+    seq: int
+    version: int
+    decided: int
+
+
+class LogStart(Struct, frozen=True):
+    """What remains of dropped entries.
+
+    `rows` is the database at the version of the cut. `carryover` is a file with the tables of the log at the cut
+    (`dropped_history.py`). `digest` and `first_digest` are the log digests after the last and the first dropped entry,
+    and `cursors` the short ones at the version of the cut. `source` is the origin of a fork.
+    """
+
+    rows: Base
+    carryover: Base
+    digest: bytes
+    first_digest: bytes
+    cursors: tuple[str, ...]
+    source: MergeSource | None
+
+
 class LongValue(NamedTuple):
     """A value that belongs at `offset` in the stored JSON of the entry's commit with the index `commit`.
 
@@ -77,9 +115,9 @@ class LongValue(NamedTuple):
 class LogEntry(Struct, frozen=True):
     """A batch of commits and outcomes, or a control entry. `base_version` is the version before its first commit.
 
-    `snapshot` is set only in `published` entries, `named_version` only in `named_version` entries. `long_values` are
-    missing from `commits`, which are not valid JSON until `LongValueReader` has put them back. `pieces` are those that
-    this entry adds to the log.
+    `snapshot` is set only in `published` entries; `named_version`, `cut` and `start` only in entries of that kind.
+    `long_values` are missing from `commits`, which are not valid JSON until `LongValueReader` has put them back.
+    `pieces` are those that this entry adds to the log. The commits of a `start` entry are stored in a table.
     """
 
     seq: int
@@ -87,11 +125,13 @@ class LogEntry(Struct, frozen=True):
     at: int
     commits: tuple[EncodedCommit, ...] = ()
     outcomes: tuple[RecordedOutcome, ...] = ()
-    kind: Literal["commits", "base", "publish", "published", "named_version"] = "commits"
+    kind: Literal["commits", "base", "publish", "published", "named_version", "cut", "start"] = "commits"
     snapshot: Published | None = None
     named_version: NamedVersion | None = None
     long_values: tuple[LongValue, ...] = ()
     pieces: tuple[bytes, ...] = ()
+    cut: Cut | None = None
+    start: LogStart | None = None
 
     @property
     def version(self) -> int:
@@ -118,6 +158,10 @@ def encode(entry: LogEntry) -> list[LogRecord]:
         members = [[entry.snapshot.seq, entry.snapshot.version, entry.snapshot.hash]]
     elif entry.named_version is not None:
         members = [list(msgspec.structs.astuple(entry.named_version))]
+    elif entry.cut is not None:
+        members = [[entry.cut.seq, entry.cut.version]]
+    elif entry.start is not None:
+        members = [msgspec.json.encode(entry.start), entry.start.digest + bytes(32)]
     elif entry.kind != "publish":
         outcomes = [
             [
@@ -133,6 +177,8 @@ def encode(entry: LogEntry) -> list[LogRecord]:
         if entry.long_values:
             members += [entry.long_values, entry.pieces]
     body: bytes = msgpack.packb([FORMAT, entry.kind, entry.seq, entry.base_version, entry.at, *members])
+    if entry.start is not None:  # see `digests.chain`
+        body = body[:-32] + hashlib.sha256(body[:-32]).digest()
     if len(body) <= PART_BYTES:
         return [LogRecord(entry.seq, entry.kind, entry.version, body)]
     count = -(-len(body) // PART_BYTES)
@@ -148,12 +194,16 @@ def encode(entry: LogEntry) -> list[LogRecord]:
 def decode(body: bytes) -> LogEntry:
     """Decode an entry. Join its parts first."""
     form, kind, seq, base, at, *members = msgpack.unpackb(body, max_bin_len=1 << 30, max_str_len=1 << 30)
-    if form != FORMAT or kind not in ("commits", "base", "publish", "published", "named_version"):
+    if form != FORMAT or kind not in ("commits", "base", "publish", "published", "named_version", "cut", "start"):
         raise ValueError(f"unsupported log entry (format {form!r}, kind {kind!r}); this release reads format {FORMAT}")
     if kind in ("publish", "published"):
         return LogEntry(seq, base, at, kind=kind, snapshot=Published(*members[0]) if members else None)
     if kind == "named_version":
         return LogEntry(seq, base, at, kind=kind, named_version=NamedVersion(*members[0]))
+    if kind == "cut":
+        return LogEntry(seq, base, at, kind=kind, cut=Cut(members[0][0], members[0][1], seq))
+    if kind == "start":
+        return LogEntry(seq, base, at, kind=kind, start=msgspec.json.decode(members[0], type=LogStart))
     commits = tuple([EncodedCommit(base + 1 + number, text) for number, text in enumerate(members[0])])
     outcomes = []
     for client, counter, user, body_hash, *outcome in members[1]:

@@ -38,7 +38,7 @@ def catch_up_with_log(databases: Writable, log: ProjectLog, ahead: bool = False)
         if ahead and writer.position.seq > log.position.seq:
             return writer
         seq = writer.position.seq
-        if seq > 0 and log.digest_at(seq) != writer.position.digest:
+        if seq >= max(1, log.start_seq) and log.digest_at(seq) != writer.position.digest:
             raise Mismatch(f"data.db is at entry {seq}, which the log (at {log.position.seq}) does not contain")
         replay(writer, log)
         return writer
@@ -67,7 +67,7 @@ def rebuild(databases: Writable, log: ProjectLog, why: str) -> DatabaseWriter:
 
 def _open(databases: Writable, log: ProjectLog) -> DatabaseWriter:
     writer = _open_file(databases, log)
-    if writer.position.seq == 0 and (base := log.base()) is not None:
+    if writer.position.seq < max(1, log.start_seq) and (base := log.base()) is not None:
         databases.reset_to_base(base)
         writer = _open_file(databases, log)
     return writer
@@ -89,7 +89,12 @@ def replay(writer: DatabaseWriter, log: ProjectLog) -> None:
                 writer.apply(entry, [wire_format.decode_commit(commit.json) for commit in entry.commits], to)
 
 
-def decode_base(body: bytes) -> Base | None:
-    """Return the base named by an entry of kind `base`."""
-    (commit,) = decode(body).commits
-    return wire_format.decode_commit(commit.json).base
+def bases_of(kind: str, body: bytes) -> list[Base]:
+    """Return the files that a record names. They must exist before the log has the record."""
+    if kind not in ("base", "start"):
+        return []
+    entry = decode(body)
+    if entry.start is not None:
+        return [entry.start.rows, entry.start.carryover]
+    base = wire_format.decode_commit(entry.commits[0].json).base
+    return [] if base is None else [base]

@@ -11,7 +11,7 @@ from __future__ import annotations
 import hashlib
 import struct
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -80,10 +80,10 @@ def cut_long_values(
 class LongValueReader:
     """Puts long values back into their commits. `read_pieces` returns the pieces of the entry that starts at a seq."""
 
-    def __init__(self, read_pieces: Callable[[int], Sequence[bytes]]) -> None:
+    def __init__(self, read_pieces: Callable[[int], Sequence[bytes] | Mapping[int, bytes]]) -> None:
         self._read_pieces = read_pieces
         #: The pieces that the last entry used. The next one usually needs nearly the same.
-        self._recent: dict[int, bytes] = {}
+        self.recent: dict[int, bytes] = {}
 
     def complete(self, entry: LogEntry) -> LogEntry:
         """Return the entry with whole commits. Raises what `read_pieces` raises."""
@@ -114,11 +114,11 @@ class LongValueReader:
             used |= self._fetch(entry, set[int]().union(*lists.values()))
             for number, references in lists.items():
                 contents[number] = b"".join([used[each] for each in references])
-        self._recent = used
+        self.recent = used
         return contents
 
     def _fetch(self, entry: LogEntry, references: set[int]) -> dict[int, bytes]:
-        found = {each: self._recent[each] for each in references & self._recent.keys()}
+        found = {each: self.recent[each] for each in references & self.recent.keys()}
         missing = defaultdict[int, list[int]](list)
         for each in references - found.keys():
             missing[each >> NUMBER_BITS].append(each)

@@ -7,22 +7,25 @@ mutation is durable once the log has committed.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, nullcontext
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
+from pathlib import Path
 from typing import Any, NamedTuple, cast
 
 import apsw
+from msgspec.structs import replace
 
-from ...common.errors import Damaged
+from ...common.errors import Damaged, HistoryDropped
 from ...common.model import Base, EncodedCommit, MutationId, NamedVersion, Outcome
 from ..history import named_versions
-from ..sqlite_transaction import transaction
+from ..sqlite_transaction import transaction, vacuum
 from ..wire_format import decode_commit
-from . import digests
+from . import digests, dropped_history
 from .log_entry import (
     LogEntry,
     LogRecord,
+    LogStart,
     Published,
     decode,
     decode_outcome,
@@ -134,7 +137,7 @@ class ProjectLog:
         self._path = path
         #: Whether several entries are being written in one transaction.
         self._in_batch = False
-        connection.execute(SCHEMA + named_versions.SCHEMA)
+        connection.execute(SCHEMA + named_versions.SCHEMA + dropped_history.SCHEMA)
         connection.execute("INSERT OR IGNORE INTO identity VALUES(1,1,?,?)", (project, epoch))
         identity: Any = connection.execute("SELECT format, project, epoch FROM identity").fetchone()
         form: int = identity[0]
@@ -148,6 +151,15 @@ class ProjectLog:
         self.position = last_position(connection)
         #: Time of the last commit in milliseconds since 1970, by the clock of the leader that made it. 0: no commits.
         self.updated = last_commit_time(connection)
+        self._read_dropped()
+
+    def _read_dropped(self) -> None:
+        start = dropped_history.read_start(self._connection)
+        #: The newest decision to drop history, and the last version whose commit was dropped (0: none).
+        self.cut = dropped_history.read_cut(self._connection)
+        self.dropped_version = dropped_history.dropped_version(self._connection)
+        #: The seq of the start record; 0 if the log has all of its entries.
+        self.start_seq = 0 if start is None else start.seq
 
     def link(self, previous: bytes, body: bytes) -> bytes:
         """Return the log digest after one more entry."""
@@ -160,6 +172,9 @@ class ProjectLog:
         ValueError if this release cannot read the entry.
         """
         entry = None
+        if record.kind == "start":
+            self.start_at(record)
+            return _EntryDecoder(self._connection).decode(record.body)
         if record.version is not None:
             entry = _EntryDecoder(self._connection).decode(self._join_parts(record))
         self.append((record,), entry)
@@ -210,6 +225,8 @@ class ProjectLog:
         new = [record for record in records if record.seq > self.position.seq]
         if not new:
             return
+        if new[0].kind == "start":
+            return self.start_at(new[0])
         if new[0].seq != self.position.seq + 1:
             raise Damaged(self._path, f"expected entry {self.position.seq + 1}, got {new[0].seq}")
         _, version, log_digest = self.position
@@ -220,12 +237,43 @@ class ProjectLog:
                 row = (record.seq, record.kind, record.version, log_digest, record.body)
                 self._connection.execute(ADD_ENTRY, row)
             if entry is not None:
-                self._index_entry(entry)
+                self.index_entry(entry)
                 if new[-1].seq % PRUNE_INTERVAL < len(new):
                     self._connection.execute(DELETE_OLD_OUTCOMES, (entry.at - OUTCOME_RETENTION_MS,))
         self.position = LogPosition(new[-1].seq, version, log_digest)
         if entry is not None and entry.commits:
             self.updated = entry.at
+        elif entry is not None and entry.cut is not None:
+            self._read_dropped()
+
+    def start_at(self, record: LogRecord) -> None:
+        """Replace all entries up to a start record by that record. A log that ends before it continues from there.
+
+        The carryover must be in the log's folder. Raises Damaged and apsw.Error; nothing is written then.
+        """
+        entry = decode(record.body)
+        assert entry.start is not None and record.version is not None, "it is a start record"
+        if record.seq <= self.start_seq:
+            return
+        is_behind = self.position.seq < record.seq
+        hash = entry.start.carryover.hash
+        with (
+            dropped_history.open_carryover(Path(self._path).with_name(f"base-{hash}.db"), hash) as carryover,
+            nullcontext() if self._in_batch else transaction(self._connection),
+        ):
+            self._connection.execute("DELETE FROM entries WHERE seq<=?", (record.seq,))
+            self._connection.execute("DELETE FROM pieces WHERE reference<?", (reference(record.seq + 1, 0),))
+            self._connection.execute(ADD_ENTRY, (record.seq, "start", record.version, entry.start.digest, record.body))
+            for table in dropped_history.KEPT_TABLES + (dropped_history.STATE_TABLES if is_behind else ()):
+                dropped_history.copy_table(carryover, self._connection, table)
+        if is_behind:
+            self.position = LogPosition(record.seq, record.version, entry.start.digest)
+            self.updated = entry.at
+        self._read_dropped()
+
+    def vacuum(self) -> None:
+        """Rewrite the file, so that nothing remains of deleted entries."""
+        vacuum(self._connection)
 
     def append_lost(self, log_digests: Sequence[bytes], version: int) -> None:
         """Write placeholders for records that cannot be read. `version` is the version after the last of them."""
@@ -233,7 +281,7 @@ class ProjectLog:
             self._connection.execute(ADD_ENTRY, (self.position.seq + 1, "lost", version, log_digest, b""))
             self.position = LogPosition(self.position.seq + 1, version, log_digest)
 
-    def _index_entry(self, entry: LogEntry) -> None:
+    def index_entry(self, entry: LogEntry) -> None:
         """Store the outcomes of an entry, its contract, its named version and the hashes of its pieces."""
         at = entry.at
         outcomes = []
@@ -247,6 +295,8 @@ class ProjectLog:
             self._connection.executemany(SET_CLIENT, clients.values())
         if entry.named_version is not None:
             named_versions.store_named_version(self._connection, entry.named_version)
+        if entry.cut is not None:
+            dropped_history.store_cut(self._connection, entry.cut)
         if entry.pieces:
             hashes = [(piece_hash(piece), reference(entry.seq, number)) for number, piece in enumerate(entry.pieces)]
             self._connection.executemany(ADD_PIECE, hashes)
@@ -305,6 +355,8 @@ class _EntryDecoder:
     def decode(self, body: bytes) -> LogEntry:
         """Raises Damaged or EntryLost if an earlier entry that it needs cannot be read."""
         entry = decode(body)
+        if entry.start is not None:
+            return replace(entry, commits=dropped_history.kept_commits(self._reader))
         try:
             return self._long_values.complete(entry)
         except EntryLost as lost:
@@ -322,8 +374,24 @@ def last_position(reader: apsw.Connection) -> LogPosition:
 
 def read_base(reader: apsw.Connection) -> Base | None:
     """`ProjectLog.base` for read-only connections."""
+    if (start := read_log_start(reader)) is not None:
+        return start.rows
     row: Any = reader.execute(BASE).fetchone()
     return None if row is None else decode_commit(decode(row[0]).commits[0].json).base
+
+
+def read_log_start(reader: apsw.Connection) -> LogStart | None:
+    """Return what remains of the dropped entries; None if the log has all of its entries."""
+    record = dropped_history.read_start(reader)
+    return None if record is None else decode(record.body).start
+
+
+def first_digest(reader: apsw.Connection) -> bytes:
+    """Return the log digest after entry 1, even if that was dropped; nothing for an empty log."""
+    if (start := read_log_start(reader)) is not None:
+        return start.first_digest
+    digest: Any = reader.execute(DIGEST_AT, (1,)).get
+    return bytes(digest or b"")
 
 
 def entries_after(reader: apsw.Connection, after: int, path: str) -> Iterator[tuple[LogPosition, LogEntry | None]]:
@@ -350,7 +418,7 @@ def entries_after(reader: apsw.Connection, after: int, path: str) -> Iterator[tu
 def read_commits(reader: apsw.Connection, after: int, limit: int, max_bytes: int) -> list[EncodedCommit]:
     """Return commits after a version, up to `limit` commits or `max_bytes`, but at least one if there is any.
 
-    Raises Damaged if an entry does not match its digest, and EntryLost.
+    Raises Damaged if an entry does not match its digest, EntryLost and HistoryDropped.
     """
     found: list[EncodedCommit] = []
     size = 0
@@ -365,7 +433,10 @@ def read_commits(reader: apsw.Connection, after: int, limit: int, max_bytes: int
             raise Damaged(reader.filename, f"entry {seq} does not match its digest")
         if kind == "part":
             _check_parts(reader, seq - part_count(body), seq - 1)
-        for commit in with_digest(decoder.decode(_body(reader, seq, kind, body)).commits, log_digest):
+        decoded = decoder.decode(_body(reader, seq, kind, body))
+        if kind == "start" and decoded.base_version > after + len(found):
+            raise HistoryDropped(decoded.base_version)
+        for commit in with_digest(decoded.commits, log_digest):
             if commit.version <= after:
                 continue
             if found and (len(found) >= limit or size + len(commit.json) > max_bytes):
@@ -418,7 +489,10 @@ def with_digest(commits: Sequence[EncodedCommit], log_digest: bytes) -> tuple[En
 
 def had_digest(version: int, short: str, reader: apsw.Connection) -> bool:
     """Whether the log had this digest at a version."""
-    return reader.execute(HAD_DIGEST, (version, bytes.fromhex(short))).fetchone() is not None
+    if reader.execute(HAD_DIGEST, (version, bytes.fromhex(short))).fetchone() is not None:
+        return True
+    start = read_log_start(reader)
+    return start is not None and short in start.cursors and version == dropped_history.dropped_version(reader)
 
 
 def last_complete_position(reader: apsw.Connection) -> LogPosition:
@@ -458,17 +532,45 @@ def read_entries(reader: apsw.Connection) -> Iterator[tuple[list[LogRecord], Log
             pending = []
 
 
+def stored_entries(reader: apsw.Connection, after: int, last: int) -> Iterator[LogEntry]:
+    """Yield the readable entries in a range of seqs, without their long values. Raises Damaged."""
+    previous: Any = reader.execute(DIGEST_AT, (after,)).get
+    for found in reader.execute(ENTRIES_AFTER, (after,)):
+        seq, kind, version, log_digest, body = cast(tuple[int, str, int | None, bytes, bytes], found)
+        if seq > last:
+            return
+        if kind != "lost" and digests.chain(previous or digests.START, body) != log_digest:
+            raise Damaged(reader.filename, f"entry {seq} does not match its digest")
+        previous = log_digest
+        if kind != "lost" and version is not None:
+            yield decode(_body(reader, seq, kind, body))
+
+
+def pieces_needed_after(reader: apsw.Connection, seq: int) -> dict[int, bytes]:
+    """Return the pieces of the entries up to `seq` that later entries refer to, by reference. Raises Damaged."""
+    needed: dict[int, bytes] = {}
+    long_values = LongValueReader(partial(_read_pieces, reader))
+    for entry in stored_entries(reader, seq, last_position(reader).seq):
+        if entry.long_values:
+            with suppress(EntryLost):  # this entry cannot be read either way
+                long_values.complete(entry)
+                needed |= {each: piece for each, piece in long_values.recent.items() if each < reference(seq + 1, 0)}
+    return needed
+
+
 def published_snapshots(reader: apsw.Connection) -> list[Published]:
     """Return all snapshots ever published, oldest first. Some may have been deleted since."""
     entries = [decode(body) for (body,) in reader.execute(PUBLISHED)]
     return [entry.snapshot for entry in entries if entry.snapshot is not None]
 
 
-def _read_pieces(reader: apsw.Connection, seq: int) -> Sequence[bytes]:
+def _read_pieces(reader: apsw.Connection, seq: int) -> Sequence[bytes] | Mapping[int, bytes]:
     """Return the pieces of the entry whose first record is `seq`. Raises Damaged and EntryLost."""
     row: Any = reader.execute(RECORD_AT, (seq,)).fetchone()
-    if row is None:
-        raise Damaged(reader.filename, f"entry {seq} is missing")
+    if row is None or row[0] == "start":
+        if kept := dropped_history.kept_pieces(reader, seq):
+            return kept
+        raise EntryLost(reader.filename, seq, 0)
     kind, log_digest, before, body = row
     if kind == "lost":
         raise EntryLost(reader.filename, seq, 0)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from ...common.errors import HistoryDropped
 from ...common.model import EncodedCommit, Key
 from ..log.project_log import EntryLost
 from ..wire_format import decode_commit
@@ -37,9 +38,9 @@ class RecentChanges:
             self._to = since
         try:
             return not self._catch_up(version) or self._changed_at.get((table, key), 0) > since
-        except EntryLost as lost:
+        except (EntryLost, HistoryDropped) as gone:
             self._changed_at = {}
-            self._horizon = lost.version
+            self._horizon = gone.version if isinstance(gone, EntryLost) else gone.first
             return True
 
     def trim(self) -> None:

@@ -101,6 +101,13 @@ class Changefeed:
         self._frames.clear()
         self.wake()
 
+    def drop(self, version: int) -> None:
+        """Discard the commits up to a version, because they were dropped from the history."""
+        while self._oldest <= min(version, self.version):
+            self._bytes -= len(self._tail.pop(self._oldest).json)
+            self._oldest += 1
+            self._frames.clear()
+
     def wake(self) -> None:
         """Wake all subscribers."""
         for subscription in tuple(self._subscriptions):

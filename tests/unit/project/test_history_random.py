@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import copy
 import os
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -116,11 +116,16 @@ def test_every_version_of_a_random_history_can_be_read(seed: int, tmp_path: Path
     asyncio.run(_random_history(tmp_path, Random(seed)))
 
 
-async def _random_history(folder: Path, random: Random) -> None:
+@pytest.mark.parametrize("seed", SEEDS)
+def test_every_version_after_a_random_cut_can_be_read(seed: int, tmp_path: Path) -> None:  # H14, H16
+    asyncio.run(_random_history(tmp_path, Random(seed), drops_after={8, 18}))
+
+
+async def _random_history(folder: Path, random: Random, drops_after: Container[int] = ()) -> None:
     async with open_project(folder) as (project, ann):
         known = {1: await project.read(state)}
         contracts = {1: project.contract}
-        for _ in range(STEPS):
+        for number in range(STEPS):
             before = project.version
             step = random.random()
             if step < 0.7:
@@ -132,12 +137,16 @@ async def _random_history(folder: Path, random: Random) -> None:
             if project.version > before:
                 known[project.version] = await project.read(state)
                 contracts[project.version] = project.contract
+            if number in drops_after:
+                await project.history.drop(random.randint(min(known), project.version))
+                await project.history.erase_dropped()
+                known = {version: rows for version, rows in known.items() if version >= project.history.first_version}
         for _ in range(2):
             start, end = sorted(random.choices(sorted(known), k=2))
             changes = [change for change, _ in await project.history.diff(start, end)]
             then = upgraded(known[start], contracts[start], contracts[end])
             assert apply_changes(then, changes) == known[end], (start, end)
-        for version in random.sample(sorted(known), 2):
+        for version in random.sample(sorted(known), min(2, len(known))):
             await project.history.snapshot(version)
             assert await project.readers.query(lambda then: state(then.connection), version) == known[version], version
 

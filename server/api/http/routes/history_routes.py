@@ -1,4 +1,4 @@
-"""The history of a project over HTTP: named versions, differences, rollback and merge (SPEC H)."""
+"""The history of a project over HTTP: named versions, differences, rollback, merge and dropping (SPEC H)."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from msgspec import Meta, Struct, field
 
 from ....common.errors import Rejected
 from ....common.model import NamedVersion
-from ....service.history_access import DiffPage, MergeInfo, RollbackInfo
+from ....service.history_access import DiffPage, MergeInfo, RemainingHistory, RollbackInfo
 from ....service.permissions import ProjectAction
 from ....sql.sql_requests import mutation_id, valid_tag
 from ....sync.history.row_history import Page
@@ -76,6 +76,12 @@ class HistoryQuery(Struct):
     limit: Annotated[int, Meta(ge=1, le=100)] = 20
 
 
+class DropQuery(Struct):
+    """`before`: the oldest version to keep, as a number or a name."""
+
+    before: Annotated[str, Meta(min_length=1, max_length=1000)]
+
+
 @routes.get(PROJECT + "/versions", ProjectAction.READ_HISTORY)
 async def list_named_versions(call: ProjectCall) -> NamedVersions:
     """List named versions, ordered by version."""
@@ -135,8 +141,21 @@ async def list_history(call: ProjectCall, query: HistoryQuery) -> Page:
     return await call.history.row_commits(query.table, query.key, query.property, query.before, query.limit)
 
 
+@routes.delete(PROJECT + "/history", ProjectAction.DROP_HISTORY)
+async def drop_history(call: ProjectCall, query: DropQuery) -> RemainingHistory:
+    """Drop all versions before a version, for good.
+
+    The rows and the id of the project stay.
+    """
+    return await call.history.drop(int(query.before) if _is_number(query.before) else query.before)
+
+
+def _is_number(text: str) -> bool:
+    return text.isascii() and text.isdecimal() and len(text) <= 16
+
+
 def _named_version_id(call: ProjectCall) -> int:
     text = call.request.path_params["named_version"]
-    if not (text.isascii() and text.isdecimal() and len(text) <= 16):
+    if not _is_number(text):
         raise Rejected("not_found", f"there is no named version with the id {text[:20]!r}")
     return int(text)

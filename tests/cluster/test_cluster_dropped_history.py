@@ -1,0 +1,95 @@
+"""Dropped history in a cluster: every node erases it, and nodes that lack it still catch up (SPEC H14, H15, K10)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from sharelite.config import BackupPolicy
+from sharelite.replication import file_copies
+from sharelite.storage.folder_store import open_backup
+from tests.support.backup_stores import backup_index
+from tests.support.http_project import HttpProject
+from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
+from tests.support.markers import files_with, is_erased, sweep_chunks
+from tests.support.replicas import corrupt, digests, take_offline, trim, wait_until_repaired, write
+from tests.support.waiting import wait_for
+
+MARKER = "zq7marker"
+NOTES = "SELECT text FROM note"
+
+
+@pytest.fixture
+def cluster(tmp_path: Path) -> Iterator[InProcessCluster]:
+    with in_process_cluster(tmp_path) as created:
+        yield created
+
+
+def drop(cluster: InProcessCluster, project: str, before: int) -> None:
+    cluster["b"].http.delete(f"/v1/projects/{project}/history", params={"before": before}).raise_for_status()
+    wait_for(lambda: all(is_erased(cluster.folder / node, project) for node in cluster.serving))
+
+
+def rows(cluster: InProcessCluster, node: str, project: str) -> list[list[str]]:
+    plan = HttpProject.existing(cluster[node], project)
+    plan.get("versions", level="strict")
+    return plan.rows(NOTES)
+
+
+@pytest.mark.parametrize("way", ["journal", "log", "copy"])
+def test_a_node_that_was_down_erases_dropped_history(
+    cluster: InProcessCluster, monkeypatch: pytest.MonkeyPatch, way: str
+) -> None:  # H15, H16, K10
+    if way == "copy":
+        monkeypatch.setattr(file_copies, "is_copy_faster", lambda *_: True)
+    project = cluster.project()
+    write(cluster, "a", project, MARKER)
+    assert rows(cluster, "c", project) == [[MARKER]]
+    cluster["c"].http.get(f"/v1/projects/{project}/db").raise_for_status()
+    take_offline(cluster, "c")
+    write(cluster, "a", project, "two", counter=2)
+    drop(cluster, project, write(cluster, "a", project, "three", counter=3))
+    write(cluster, "a", project, "four", counter=4)
+    if way != "journal":
+        trim(cluster, "a", "b")
+
+    cluster.start("c")
+
+    assert rows(cluster, "c", project) == [["four"]] and digests(cluster, "c", project) == digests(
+        cluster, "a", project
+    )
+    wait_for(lambda: is_erased(cluster.folder / "c", project))
+    for node in "abc":
+        sweep_chunks(cluster.node(node).catalog.snapshot_stores, cluster.folder / node)
+    assert files_with(MARKER, cluster.folder) == []
+    cluster.memory.elect("c")
+    wait_for(lambda: cluster.node("c").leading)
+    assert write(cluster, "c", project, "two", counter=2) == 3 and rows(cluster, "c", project) == [["four"]]
+
+
+def test_a_replica_is_repaired_from_a_log_without_its_history(cluster: InProcessCluster) -> None:  # K13
+    project = cluster.project()
+    drop(cluster, project, write(cluster, "a", project, "zero"))
+    write(cluster, "a", project, "one", counter=2)
+    assert rows(cluster, "c", project) == [["one"]]
+    corrupt(cluster, "c", project, log=True)
+    write(cluster, "a", project, "two", counter=3)
+    wait_for(lambda: cluster["c"].http.get(f"/v1/projects/{project}/versions?level=strict").status_code == 200)
+    wait_until_repaired(cluster, "c", project)
+    assert rows(cluster, "c", project) == [["two"]]
+
+
+def test_a_project_without_its_history_is_restored_to_all_nodes(tmp_path: Path) -> None:  # H17
+    backup = str(tmp_path / "backup")
+    with in_process_cluster(tmp_path, backup=backup, backup_policy=BackupPolicy(quiet_seconds=0.05)) as cluster:
+        project = cluster.project()
+        write(cluster, "a", project, "one")
+        write(cluster, "a", project, "two", counter=2)
+        drop(cluster, project, 2)
+        wait_for(lambda: (index := backup_index(open_backup(backup), project)) and index.start and index.version == 3)
+        answer = cluster["a"].http.post("/v1/backup/restore", json={"project": project, "name": "restored"})
+        restored = answer.raise_for_status().json()["id"]
+        assert write(cluster, "b", restored, "one") == 2
+        assert [rows(cluster, node, restored) for node in "abc"] == [[["two"]]] * 3

@@ -1,0 +1,36 @@
+"""Searches files for values that must be gone."""
+
+from __future__ import annotations
+
+import gzip
+import time
+from contextlib import suppress
+from pathlib import Path
+
+from sharelite.storage.snapshots.snapshot_store import SnapshotStores
+
+
+def files_with(marker: str, folder: Path) -> list[str]:
+    """The files below a folder that contain a text, also in compressed form."""
+    found = []
+    for path in folder.rglob("*"):
+        # Closing a -shm file would release the locks of a server in this process. It holds only page numbers.
+        if not path.is_file() or path.name.endswith("-shm"):
+            continue
+        with suppress(FileNotFoundError):
+            content = path.read_bytes()
+            if marker.encode() in (gzip.decompress(content) if path.suffix == ".gz" else content):
+                found.append(path.relative_to(folder).as_posix())
+    return found
+
+
+def sweep_chunks(stores: SnapshotStores, data: Path) -> None:
+    """Collect the chunks that no snapshot needs, as the server does once they are old enough."""
+    needed = [chunk for folder in (data / "projects").iterdir() for chunk in stores.of(folder.name).all_chunks()]
+    stores.chunks.sweep(needed, time.time() + 86_400)
+
+
+def is_erased(data: Path, project: str) -> bool:
+    """Whether a node has removed the dropped history of a project from its files."""
+    folder = data / "projects" / project
+    return not (folder / "erasing").exists() and len(list(folder.glob("base-*.db"))) == 2

@@ -1,0 +1,97 @@
+"""Cuts in awkward places of a log: within an entry, between shared pieces, and next to damage (SPEC H14, H15)."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from sharelite.common.model import Edit, EncodedCommit, Mutation
+from sharelite.pipeline.log_rebuild import rebuild_log
+from sharelite.project.project import Project
+from sharelite.sync.log.log_entry import PART_BYTES
+from sharelite.sync.log.project_log import read_commits
+from tests.support.markers import files_with
+from tests.support.write_pipelines import databases, delete, put, reopen_pipeline, rows
+from tests.unit.project.test_project import open_project
+from tests.unit.sync.test_long_values import NOTES, prose
+
+MARKER = "zq7marker"
+
+
+async def drop(project: Project, before: int) -> list[EncodedCommit]:
+    """Drop history, and check that the later commits stay the same. Returns them."""
+    later = await project.commits(before)
+    await project.history.drop(before)
+    await project.history.erase_dropped()
+    assert await project.commits(before) == later
+    return later
+
+
+def rebuilt_rows(folder: Path, sql: str) -> list[object]:
+    for path in folder.glob("data.db*"):
+        path.unlink()
+    reopen_pipeline(folder, NOTES).close()
+    return list(rows(folder, sql))
+
+
+@pytest.mark.parametrize("size", [10, PART_BYTES])
+def test_a_cut_within_an_entry_keeps_its_later_commits(tmp_path: Path, size: int) -> None:  # H14, H15
+    async def scenario() -> None:
+        async with open_project(tmp_path, contract=NOTES) as (project, _):
+            edits = [put("note", "a", contract_hash=MARKER), delete("note", "a")]
+            edits += [put("note", "b", contract_hash="x" * size), put("note", "c")]
+            await asyncio.gather(*[project.mutate(Mutation("ann", Edit((edit,)))) for edit in edits])
+            assert len({commit.digest for commit in await project.commits(1)}) == 1
+            await drop(project, 3)
+            for version in (3, 4):
+                await project.history.snapshot(version)
+                found = await project.readers.query(
+                    lambda then: then.connection.execute("SELECT count(*) FROM note").get, version
+                )
+                assert found == version - 3
+            assert files_with(MARKER, tmp_path) == []
+            await drop(project, 4)
+
+    asyncio.run(scenario())
+    assert rebuilt_rows(tmp_path, "SELECT id FROM note ORDER BY id") == [("b",), ("c",)]
+
+
+def test_later_commits_keep_the_pieces_that_they_share_with_dropped_ones(tmp_path: Path) -> None:  # H15, Y7
+    text = prose(20_000)
+
+    async def write(project: Project, *bodies: str) -> None:
+        for body in bodies:
+            await project.mutate(Mutation("ann", Edit((put("note", "a", body=body),))))
+
+    async def scenario() -> None:
+        async with open_project(tmp_path, contract=NOTES) as (project, _):
+            await write(project, text + MARKER, text, text + "one", text + "two")
+            await drop(project, 3)
+            assert files_with(MARKER, tmp_path) == []
+            await write(project, text + "three")
+            await drop(project, 4)
+
+    asyncio.run(scenario())
+    assert rebuilt_rows(tmp_path, "SELECT body FROM note") == [(text + "three",)]
+
+
+def test_a_damaged_log_is_rebuilt_from_its_start_record(tmp_path: Path) -> None:  # L7
+    async def scenario() -> list[EncodedCommit]:
+        async with open_project(tmp_path, contract=NOTES) as (project, ann):
+            for key in "abc":
+                await project.mutate(ann.mutation(put("note", key)))
+            return await drop(project, 3)
+
+    later = asyncio.run(scenario())
+    with closing(databases(tmp_path).log_reader()) as log:
+        page = log.execute("SELECT rootpage FROM sqlite_schema WHERE name='outcomes'").get
+    with (tmp_path / "log.db").open("r+b") as file:
+        file.seek((page - 1) * 4096 + 100)
+        file.write(b"damage")
+    assert rebuild_log(databases(tmp_path))
+    with closing(databases(tmp_path).log_reader()) as log:
+        assert read_commits(log, 3, 10, 1 << 20) == later
+        assert log.execute("SELECT count(*) FROM outcomes").get == 3
