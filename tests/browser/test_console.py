@@ -122,6 +122,7 @@ def test_the_console_creates_changes_and_deletes_a_project(
     page = open_window(server.url)
     button(page, "New project").click()
     name = page.get_by_label("Name", exact=True)
+    page.get_by_label("Title", exact=True).fill("Harbour")
     name.fill("a/b")
     page.get_by_label("Contract").select_option("own")
     page.get_by_label("JSON Schema").fill(json.dumps(NOTES))
@@ -141,17 +142,22 @@ def test_the_console_creates_changes_and_deletes_a_project(
     expect(button(page.get_by_label("Snapshots"), "Version 2")).to_be_visible()
 
     button(page, "Change access").click()
-    page.get_by_label("Anyone can read it").check()
+    page.get_by_label("Anyone who knows its ID can read it").check()
     submit(page)
     assert server.request("GET", "/v1/projects/name:Harbour")[1]["public"]
-    button(page, "Rename").click()
-    name.fill("Harbour & Bridge")
+    button(page, "Edit").click()
+    page.get_by_label("Title", exact=True).fill("Harbour / Bridge")
+    name.fill("")
+    page.get_by_label("Metadata").fill('{"tags": ["sea"]}')
     submit(page)
-    expect(page.locator("h1")).to_have_text("Harbour & Bridge")
+    expect(page.locator("h1")).to_have_text("Harbour / Bridge")
+    expect(page).to_have_title("Harbour / Bridge · Sharelite")
+    (changed,) = server.request("GET", "/v1/projects")[1]["projects"]
+    assert (changed["name"], changed["meta"]) == (None, {"tags": ["sea"]})
 
     button(page, "Delete").click()
     expect(page.locator("dialog .primary")).to_be_disabled()
-    page.get_by_label("Type its name").fill("Harbour & Bridge")
+    page.get_by_label("to confirm").fill("Harbour / Bridge")
     submit(page)
     expect(page.get_by_text("No projects yet")).to_be_visible()
 
@@ -159,7 +165,7 @@ def test_the_console_creates_changes_and_deletes_a_project(
 def test_the_list_keeps_the_focus_and_the_filter(server: RunningServer, open_window: Open) -> None:
     server.create("Plan B", NOTES)
     page = open_window(server.url)
-    page.get_by_label("Filter by name").fill("plan")
+    page.get_by_label("Search by title").fill("plan")
     page.get_by_role("link", name="Plan B").focus()
     for name in ("Other", "Plan A"):
         server.create(name, NOTES)
@@ -167,10 +173,27 @@ def test_the_list_keeps_the_focus_and_the_filter(server: RunningServer, open_win
     expect(page.get_by_role("link", name="Plan B")).to_be_focused()
 
 
+def test_the_list_is_searched_sorted_and_loaded_in_pages(server: RunningServer, open_window: Open) -> None:  # N7
+    for number in range(52):
+        assert server.request("POST", "/v1/projects", {"title": f"Plan {number:02}"})[0] == 201
+    page = open_window(server.url)
+    titles = page.locator(".projects a")
+    expect(titles).to_have_count(50)
+    expect(page.get_by_text("Workspace")).to_have_count(0)
+    page.get_by_label("Search by title").fill("n 51")
+    expect(titles).to_have_text(["Plan 51"])
+    page.get_by_label("Search by title").fill("")
+    button(page, "Show more").click()
+    expect(titles).to_have_count(52)
+    button(page, "Created").click()
+    expect(titles.first).to_have_text("Plan 51")
+
+
 def test_a_late_error_does_not_appear_in_another_dialog(server: RunningServer, open_window: Open) -> None:
     page = open_window(server.url)
-    held = HeldRequest(page, "**/v1/projects", "a/b")
+    held = HeldRequest(page, "**/v1/workspaces/default/projects", "a/b")
     button(page, "New project").click()
+    page.get_by_label("Title", exact=True).fill("Late")
     page.get_by_label("Name", exact=True).fill("a/b")
     page.keyboard.press("Enter")
     held.wait()
@@ -224,7 +247,7 @@ def test_a_late_deletion_does_not_close_the_dialog_of_another_project(server: Ru
     page = open_window(f"{server.url}/#/projects/{slow}/settings")
     held = HeldRequest(page, f"**/v1/projects/{slow}", method="DELETE")
     button(page, "Delete").click()
-    page.get_by_label("Type its name").fill("Slow")
+    page.get_by_label("to confirm").fill("Slow")
     page.keyboard.press("Enter")
     held.wait()
     button(page, "Cancel").click()
@@ -237,6 +260,7 @@ def test_a_late_deletion_does_not_close_the_dialog_of_another_project(server: Ru
 def test_a_new_project_gets_its_tables_from_sql(server: RunningServer, open_window: Open) -> None:  # Q13, N3
     page = open_window(server.url)
     button(page, "New project").click()
+    page.get_by_label("Title", exact=True).fill("Shop")
     page.get_by_label("Name", exact=True).fill("Shop")
     submit(page)
     expect(page.get_by_text("No tables yet")).to_be_visible()

@@ -35,7 +35,7 @@ USERS = {
     "olga": Identity("olga", admin=True),
     "ed": Identity("ed", {"default": "editor"}),
     "rita": Identity("rita", {"default": "reader"}),
-    "pat": Identity("pat", (), edits=(("*", ("book.stock", "review@by")),)),
+    "pat": Identity("pat"),
 }
 
 
@@ -113,6 +113,7 @@ def library(server: ServerThread, open_window: Open) -> Project:
     """Three books, at version 2."""
     project = Project(server, open_window, server.project(contract={"type": "object", "properties": LIBRARY}))
     project.sql(*ROWS)
+    USERS["pat"] = Identity("pat", edits={project.id: ("book.stock", "review@by")})
     return project
 
 
@@ -271,8 +272,8 @@ def test_versions_are_compared_and_rows_restored(library: Project) -> None:  # N
 @pytest.mark.parametrize(
     ("user", "editable", "actions"),
     [
-        ("olga", 5, {"Add row", "Merge", "Roll back", "Fork", "Rename", "Delete", "New project"}),
-        ("ed", 5, {"Add row", "Merge", "Roll back"}),
+        ("olga", 5, {"Add row", "Merge", "Roll back", "Fork", "Edit", "Delete", "New project"}),
+        ("ed", 5, {"Add row", "Merge", "Roll back", "Fork", "New project"}),
         ("pat", 1, set()),
         ("rita", 0, set()),
     ],
@@ -288,8 +289,9 @@ def test_each_role_is_offered_what_it_may_do(
     for link, heading in (("History", "Version 2"), ("Settings", "Export"), ("Projects", "Projects")):
         follow(page, link)
         page.get_by_role("heading", name=heading).wait_for()
+        expect(page.locator(".loading")).to_have_count(0)
         offered |= set(page.get_by_role("button").all_inner_texts())
-    assert offered & {"Add row", "Merge", "Roll back", "Fork", "Rename", "Delete", "New project"} == actions
+    assert offered & {"Add row", "Merge", "Roll back", "Fork", "Edit", "Delete", "New project"} == actions
 
 
 def test_a_partial_editor_edits_only_granted_properties_and_own_rows(library: Project) -> None:  # N4
@@ -455,8 +457,9 @@ def test_pages_are_accessible_and_fit(
 def test_the_routes_of_the_console_respect_access(library: Project) -> None:
     http = library.server.http
     path = f"/v1/projects/{library.id}"
-    assert http.get("/v1/me").json() == {"user": "olga", "role": "owner", "can_create": True}
-    assert httpx.get(f"{library.server.url}/v1/me").json() == {"user": None, "role": None, "can_create": False}
+    olga, anonymous = http.get("/v1/me").json(), httpx.get(f"{library.server.url}/v1/me").json()
+    assert (olga["user"], olga["admin"], olga["can_create"]) == ("olga", True, True)
+    assert (anonymous["user"], anonymous["admin"], anonymous["can_create"]) == (None, False, False)
     references = [{"columns": ["author"], "table": "author", "target": ["id"]}]
     book = {"name": "book", "key": ["id"], "fulltext": ["title"], "references": references}
     assert book in http.get(f"{path}/tables").json()["tables"]

@@ -5,6 +5,7 @@ import { ProjectList } from '../projects/ProjectList';
 import { ServerPage } from '../server/ServerPage';
 import { IconButton } from '../ui/Icon';
 import { Toast } from '../ui/messages';
+import { WorkspaceSidebar } from '../workspaces/WorkspaceList';
 import { statusOf, useUser } from './api';
 import { route } from './route';
 import { SignIn } from './SignIn';
@@ -62,9 +63,21 @@ export function App() {
       ) : page === 'server' ? (
         <ServerPage />
       ) : (
-        <ProjectList />
+        <Workspace name={page === 'workspaces' && id ? encodeURIComponent(id) : undefined} />
       )}
       <Toast />
+    </div>
+  );
+}
+
+/** Without a name, it shows the projects of all workspaces. */
+function Workspace({ name }: { name: string | undefined }) {
+  return (
+    <div className="split">
+      <WorkspaceSidebar current={name} />
+      <main key={name}>
+        <ProjectList workspace={name} />
+      </main>
     </div>
   );
 }

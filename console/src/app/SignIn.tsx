@@ -14,7 +14,8 @@ function changeToken(next: string): void {
 }
 
 export function SignIn() {
-  const user = useUser().data?.user;
+  const { data } = useUser();
+  const user = data?.name ?? data?.user;
   return (
     <DialogButton
       className="plain"

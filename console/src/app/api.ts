@@ -1,5 +1,6 @@
 /** Requests to the server. /openapi.json describes the responses. */
-import { QueryClient, useQuery } from '@tanstack/react-query';
+import { keepPreviousData, QueryClient, useInfiniteQuery, useQuery } from '@tanstack/react-query';
+import { useState } from 'react';
 import type { ValidationError, Value } from 'sharelite';
 import { decodeValue, encodeValue, NDJSON, readSqlLines, Real } from 'sharelite/tables';
 import { token } from './state';
@@ -7,6 +8,7 @@ import { t } from './text';
 
 export const SERVER = new URL('.', document.baseURI).href;
 const POLL_MS = 2000;
+const PAGE_SIZE = 50;
 /** Writes may copy a whole project, and downloads may export one. */
 const READ_TIMEOUT_MS = 30_000;
 const LONG_TIMEOUT_MS = 600_000;
@@ -17,14 +19,28 @@ export const queries = new QueryClient({
 });
 
 type Role = 'reader' | 'editor' | 'owner';
+export type WorkspaceRole = Role | 'member';
+
+export interface User {
+  user: string | null;
+  name: string | null;
+  admin: boolean;
+  workspaces: Record<string, WorkspaceRole>;
+  personal_workspace: string | null;
+  can_create: boolean;
+}
 
 export interface ProjectInfo {
   id: string;
-  name: string;
+  workspace: string;
+  title: string;
+  name: string | null;
+  meta: Record<string, unknown>;
   contract: string | null;
   public: boolean;
   created: number;
-  by: string;
+  /** Null for a user who has only a link, or reads a public project. */
+  by: string | null;
   role: Role;
   connections: number;
   users: string[];
@@ -34,6 +50,8 @@ export interface ProjectInfo {
   updated: number | null;
   outdated: boolean;
 }
+
+export const titleOf = ({ title }: { title: string }): string => title || t('Untitled');
 
 export class ServerError extends Error {
   /** `status` is 0 if there was no response. */
@@ -49,6 +67,9 @@ export class ServerError extends Error {
 
 export const statusOf = (error: Error | null): number | undefined =>
   error instanceof ServerError ? error.status : undefined;
+
+/** Whether what was loaded earlier must no longer be shown. */
+const isDenied = (error: Error | null): boolean => [401, 403, 404].includes(statusOf(error) ?? 0);
 
 export async function request(
   method: string,
@@ -93,7 +114,7 @@ export function usePolled<T>(path: string) {
     json<T>('GET', path).then(
       (data) => ({ data, error: null }),
       (error: Error) => ({
-        data: [401, 403, 404].includes(statusOf(error) ?? 0) ? undefined : queries.getQueryData<Result>([path])?.data,
+        data: isDenied(error) ? undefined : queries.getQueryData<Result>([path])?.data,
         error,
       }),
     );
@@ -102,9 +123,42 @@ export function usePolled<T>(path: string) {
   );
 }
 
-export const useProjects = () => usePolled<{ projects: ProjectInfo[] }>('v1/projects');
+/**
+ * A list that the server sends in pages. Only the pages that the user has asked for are read again, at one page every
+ * two seconds on average. `loadMore` is undefined after the last page.
+ */
+export function usePolledPages<Page>(path: string, parameters: Record<string, string> = {}) {
+  const query = useInfiniteQuery({
+    queryKey: ['pages', path, parameters],
+    queryFn: ({ pageParam }) => {
+      const search = new URLSearchParams({
+        ...parameters,
+        limit: `${PAGE_SIZE}`,
+        ...(pageParam && { after: pageParam }),
+      });
+      return json<Page & { next: string | null }>('GET', `${path}?${search}`);
+    },
+    initialPageParam: '',
+    getNextPageParam: ({ next }) => next,
+    placeholderData: keepPreviousData,
+    refetchInterval: ({ state }) => POLL_MS * (state.data?.pages.length ?? 1),
+  });
+  // Keeps the error while the query runs again; see `usePolled`.
+  const [error, setError] = useState(query.error);
+  if (!query.isFetching && query.error !== error) setError(query.error);
+  const pages: Page[] | undefined = isDenied(error) ? undefined : query.data?.pages;
+  return { pages, error, loadMore: pages && query.hasNextPage ? () => query.fetchNextPage() : undefined };
+}
+
+/** The projects of one workspace, or all projects of the user. `q`: a part of the title. */
+export function useProjects(workspace: string | undefined, q: string, sort = 'title') {
+  const path = workspace === undefined ? 'v1/projects' : `v1/workspaces/${workspace}/projects`;
+  const { pages, ...list } = usePolledPages<{ projects: ProjectInfo[] }>(path, { q, sort });
+  return { ...list, projects: pages?.flatMap(({ projects }) => projects) };
+}
+
 export const useContracts = () => usePolled<{ contracts: { name: string; version: number }[] }>('v1/contracts');
-export const useUser = () => usePolled<{ user: string | null; role: Role | null; can_create: boolean }>('v1/me');
+export const useUser = () => usePolled<User>('v1/me');
 
 /** Options for the functions of the client. */
 export const clientOptions = (project: string) => ({ url: SERVER, project, token: token.get() || undefined });
@@ -162,12 +216,12 @@ export function saveFile(content: Blob, name: string): void {
   setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
 }
 
-/** Saves a file of a project as `NAME-VERSION.EXTENSION`. A link could not send the token. */
+/** Saves a file of a project as `TITLE-VERSION.EXTENSION`. A link could not send the token. */
 export async function download(project: ProjectInfo, path: string, extension: string): Promise<void> {
   const response = await request('GET', `v1/projects/${project.id}/${path}`, undefined, { timeout: LONG_TIMEOUT_MS });
   const isArchive = response.headers.get('Content-Type')?.includes('zip');
   saveFile(
     await response.blob(),
-    `${project.name}-${response.headers.get('Sharelite-Version')}.${extension}${isArchive ? '.zip' : ''}`,
+    `${titleOf(project)}-${response.headers.get('Sharelite-Version')}.${extension}${isArchive ? '.zip' : ''}`,
   );
 }

@@ -41,7 +41,15 @@ export const chinese = {
   '{n} online': '{n} 个在线连接',
   '{n} connection|{n} connections': '{n} 个连接',
   '{n} table|{n} tables': '{n} 张表',
-  'Filter by name': '按名称筛选',
+  'More than {n} projects': '超过 {n} 个项目',
+  'All projects': '所有项目',
+  'Search by title': '按标题搜索',
+  'No project has this in its title': '没有标题匹配的项目',
+  'Projects that are shared with you appear here.': '与你共享的项目会显示在这里。',
+  Title: '标题',
+  Untitled: '无标题',
+  'Optional. Programs can open the project by this name instead of its ID. It must be unique.':
+    '可选。程序可以用此名称代替 ID 打开项目，名称不能重复。',
   'New project': '新建项目',
   'No projects yet': '还没有项目',
   'A project is one SQLite database with its full history. Create one here, drop a SQLite file, or use code:':
@@ -54,7 +62,8 @@ export const chinese = {
   'own contract': '自定义契约',
   'None: create tables with SQL': '不使用契约，用 SQL 建表',
   'Paste a document…': '粘贴契约内容…',
-  'Anyone can read it': '任何人都可以读取',
+  'Anyone who knows its ID can read it': '知道项目 ID 的任何人都可以读取',
+  'Import “{name}”': '导入“{name}”',
   'Import a file': '导入文件',
   'Drop SQLite files to import them': '拖入 SQLite 文件即可导入',
   'Uploading…': '正在上传…',
@@ -64,12 +73,27 @@ export const chinese = {
     '这不是 SQLite 文件。要导入 CSV 文件，请打开项目中的表，然后选择“导入 CSV”。',
   'Open demo': '打开演示',
 
+  // Workspaces
+  Workspace: '工作区',
+  Workspaces: '工作区',
+  Personal: '个人工作区',
+  'A workspace holds the projects of one customer, team or person.': '一个工作区存放一个客户、团队或个人的项目。',
+  Open: '打开',
+  'Open or create': '打开或新建',
+  'Open or create a workspace': '打开或新建工作区',
+  'Use lowercase letters, digits, “-” and “_”. A new workspace exists as soon as it has a project.':
+    '可以使用小写字母、数字、“-”和“_”。新工作区在创建第一个项目时自动生成。',
+
   // Settings
   Settings: '设置',
-  Rename: '重命名',
+  Edit: '编辑',
+  'Edit project': '编辑项目',
+  None: '无',
+  Metadata: '元数据',
+  'A JSON object for your application, such as tags or a folder.': '供你的应用使用的 JSON 对象，例如标签或文件夹。',
   Access: '访问权限',
   'Change access': '修改访问权限',
-  'As set by tokens and the server': '由令牌和服务器配置决定',
+  'Members, links and tokens': '成员、链接和令牌',
   Created: '创建时间',
   outdated: '不是最新版本',
   Export: '导出',
@@ -101,7 +125,7 @@ export const chinese = {
   'Delete “{name}”?': '删除“{name}”？',
   'This deletes the project with its whole history and disconnects its users. It cannot be undone.':
     '将删除项目及其全部历史，并断开所有用户的连接。此操作无法撤销。',
-  'Type its name to confirm': '输入项目名称以确认',
+  'Type “{text}” to confirm': '输入“{text}”以确认',
 
   // Data
   Data: '数据',
@@ -167,6 +191,8 @@ export const chinese = {
   'Remove this name': '移除此名称',
   Browse: '浏览',
   Fork: '分叉',
+  'Copies this version to a new project, without members and links. Only a copy in the same workspace can be merged.':
+    '把此版本复制为新项目，不包含成员和链接。只有同一工作区中的副本可以合并。',
   'Roll back': '回滚',
   'Roll back to version {n}': '回滚到版本 {n}',
   'This creates a new version that all users see. The history is kept.':

@@ -38,6 +38,9 @@ export function formatBytes(count: number): string {
   return `${value >= 10 || power === 0 ? Math.round(value) : value.toFixed(1)} ${units[power]}`;
 }
 
+export const formatDate = (milliseconds: number): string =>
+  new Date(milliseconds).toLocaleDateString(language.get(), { dateStyle: 'medium' });
+
 export function formatTime(milliseconds: number): string {
   const date = new Date(milliseconds);
   const isToday = date.toDateString() === new Date().toDateString();

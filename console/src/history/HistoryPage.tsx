@@ -1,13 +1,14 @@
 import { useInfiniteQuery, useQuery } from '@tanstack/react-query';
 import { useEffect, useState } from 'react';
 import type { MergeOptions, NamedVersion, RollbackResult } from 'sharelite';
-import { download, queries, usePolled, useProjects, useUser } from '../app/api';
+import { download, json, queries, titleOf, usePolled, useProjects, useUser, type ProjectInfo } from '../app/api';
 import { href, route, setQuery } from '../app/route';
 import { formatList, t } from '../app/text';
 import { liveKey, useProject } from '../project/context';
 import { openProject } from '../projects/ProjectList';
-import { ActionButton, More } from '../ui/controls';
-import { DialogButton, Form, NameField } from '../ui/Dialog';
+import { readTitleAndName, TitleAndName, WorkspaceField } from '../projects/projectFields';
+import { ActionButton, More, SearchBox } from '../ui/controls';
+import { DialogButton, Form, type ReadField } from '../ui/Dialog';
 import { Icon } from '../ui/Icon';
 import { ErrorMessage, Loading } from '../ui/messages';
 import { CommitLine, CommitSummary, Diff, PAGED } from './changes';
@@ -35,8 +36,8 @@ export function HistoryPage() {
       <div className="commits">
         <div className="row bar">
           <h2 className="grow">{t('History')}</h2>
-          {isEditor && (
-            <DialogButton label={t('Merge')} title={t('Merge into “{name}”', { name: project.name })}>
+          {isEditor && project.by !== null && (
+            <DialogButton label={t('Merge')} title={t('Merge into “{name}”', { name: titleOf(project) })}>
               <Merge />
             </DialogButton>
           )}
@@ -134,15 +135,16 @@ function Version({
         {isEditor && (
           <DialogButton title={t('Name this version')}>
             <Form action={t('Save')} onSubmit={(field) => history.name(field('name'), version)}>
-              <NameField />
+              <label>
+                {t('Name')}
+                <input name="name" required maxLength={200} autoComplete="off" />
+              </label>
             </Form>
           </DialogButton>
         )}
         {canCreate && (
           <DialogButton title={t('Fork')}>
-            <Form action={t('Fork')} onSubmit={(field) => history.fork(field('name'), version)} onSuccess={openProject}>
-              <NameField value={`${project.name} ${version}`} />
-            </Form>
+            <Fork version={version} />
           </DialogButton>
         )}
         {isEditor && (
@@ -166,6 +168,26 @@ function Version({
       </form>
       {from > 0 ? <Diff from={from} to={version} /> : <p className="soft">{t('This is the first version.')}</p>}
     </div>
+  );
+}
+
+function Fork({ version }: { version: number }) {
+  const { project } = useProject();
+  const create = (field: ReadField) =>
+    json<ProjectInfo>('POST', `v1/workspaces/${field('workspace')}/projects`, {
+      ...readTitleAndName(field),
+      from: { project: project.id, version },
+    });
+  return (
+    <Form action={t('Fork')} onSubmit={create} onSuccess={({ id }) => openProject(id)}>
+      <p>
+        {t(
+          'Copies this version to a new project, without members and links. Only a copy in the same workspace can be merged.',
+        )}
+      </p>
+      <TitleAndName title={`${titleOf(project)} ${version}`} />
+      <WorkspaceField preferred={project.workspace} />
+    </Form>
   );
 }
 
@@ -211,7 +233,8 @@ function Rollback({ version }: { version: number }) {
 
 function Merge() {
   const { project, history } = useProject();
-  const projects = useProjects();
+  const [search, setSearch] = useState('');
+  const others = useProjects(project.workspace, search.trim());
   const [{ from, prefer }, setChoice] = useState<{ from: string; prefer?: MergeOptions['prefer'] }>({ from: '' });
   const { data, error } = useQuery({
     queryKey: ['merge', project.id, from, prefer],
@@ -233,15 +256,25 @@ function Merge() {
           'Adds the changes that were made in a fork of this project, or in the project that it was forked from, as one new version.',
         )}
       </p>
+      {(others.loadMore || search) && (
+        <SearchBox
+          label={t('Search by title')}
+          value={search}
+          onChange={(text) => {
+            setSearch(text);
+            setChoice({ from: '' });
+          }}
+        />
+      )}
       <label>
         {t('From')}
         <select required value={from} onChange={({ target }) => setChoice({ from: target.value })}>
           <option value="">{t('Choose a project')}</option>
-          {projects.data?.projects
-            .filter(({ id }) => id !== project.id)
-            .map(({ id, name }) => (
-              <option key={id} value={id}>
-                {name}
+          {others.projects
+            ?.filter(({ id }) => id !== project.id)
+            .map((other) => (
+              <option key={other.id} value={other.id}>
+                {titleOf(other)}
               </option>
             ))}
         </select>
@@ -279,7 +312,7 @@ function Merge() {
           </select>
         </label>
       )}
-      <ErrorMessage error={error ?? projects.error} />
+      <ErrorMessage error={error ?? others.error} />
     </Form>
   );
 }

@@ -1,9 +1,9 @@
 /** Commits and what they changed, property by property. */
-import { useInfiniteQuery, useMutation } from '@tanstack/react-query';
+import { useInfiniteQuery, useMutation, useQuery } from '@tanstack/react-query';
 import { useMemo } from 'react';
 import type { Commit, Key, RowDifference, Value } from 'sharelite';
 import { rowPath, showLeaf, tableSince, type Table } from 'sharelite/tables';
-import { useProjects } from '../app/api';
+import { json, titleOf, type ProjectInfo } from '../app/api';
 import { formatList, formatTime, t } from '../app/text';
 import { ValueText } from '../data/Cell';
 import { useEditableStore, useLoadedRows } from '../data/editing';
@@ -55,7 +55,13 @@ export function CommitSummary({
 }
 
 function MergeSource({ project, version }: { project: string; version: number }) {
-  const name = useProjects().data?.projects.find(({ id }) => id === project)?.name ?? t('another project');
+  // The other project may be deleted, or hidden from this user.
+  const { data } = useQuery({
+    queryKey: ['merge source', project],
+    queryFn: () => json<ProjectInfo>('GET', `v1/projects/${project}`),
+    staleTime: Infinity,
+  });
+  const name = data ? titleOf(data) : t('another project');
   return `${t('merged {name}, version {n}', { name, n: version })} · `;
 }
 

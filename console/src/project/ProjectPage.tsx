@@ -2,7 +2,7 @@ import { useEffect, useMemo } from 'react';
 import { createHistory } from 'sharelite';
 import { RejectedEditList, StoreProvider, SyncStatus, useStatus, useUndo } from 'sharelite/react';
 import type { PartialStore } from 'sharelite/tables';
-import { clientOptions, usePolled, type ProjectInfo } from '../app/api';
+import { clientOptions, titleOf, usePolled, type ProjectInfo } from '../app/api';
 import { href, route } from '../app/route';
 import { PageError } from '../app/SignIn';
 import { language } from '../app/state';
@@ -15,6 +15,8 @@ import { SqlPage } from '../sql/SqlPage';
 import { Avatars } from '../ui/controls';
 import { Icon, IconButton } from '../ui/Icon';
 import { attempt, ErrorBoundary, ErrorMessage, Loading, notify } from '../ui/messages';
+import { Breadcrumb } from '../workspaces/WorkspaceList';
+import { DEFAULT_WORKSPACE } from '../workspaces/workspaces';
 import { ProjectContext, useLiveQueries, usePartialStore, useSchema } from './context';
 import { SettingsPage } from './SettingsPage';
 
@@ -55,10 +57,10 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
   const isEditor = project.role !== 'reader';
   const clientLanguage = language.get() === 'zh' ? 'zh' : 'en';
   return (
-    <div className="project">
-      <title>{`${project.name} · Sharelite`}</title>
+    <div className="split">
+      <title>{`${titleOf(project)} · Sharelite`}</title>
       <aside>
-        <nav aria-label={project.name}>
+        <nav aria-label={titleOf(project)}>
           {SECTIONS.map(({ name, label, icon }) => (
             <a key={name} href={href(`projects/${id}/${name}`)} aria-current={name === section.name}>
               <Icon name={icon} />
@@ -83,7 +85,10 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
       </aside>
       <main>
         <header className="row bar">
-          <h1>{project.name}</h1>
+          {project.workspace !== DEFAULT_WORKSPACE && project.by !== null && (
+            <Breadcrumb workspace={project.workspace} />
+          )}
+          <h1>{titleOf(project)}</h1>
           {store ? (
             <StoreProvider store={store}>
               <Rights project={project} />

@@ -1,10 +1,14 @@
 import { useState } from 'react';
-import { download, request, usePolled, type ProjectInfo } from '../app/api';
+import { download, request, titleOf, usePolled, useUser, type ProjectInfo } from '../app/api';
+import { href } from '../app/route';
 import { formatBytes, formatTime, t } from '../app/text';
+import { parseJson } from '../data/values';
+import { readTitleAndName, TitleAndName } from '../projects/projectFields';
 import { ActionButton } from '../ui/controls';
-import { DialogButton, Form, NameField, PublicField } from '../ui/Dialog';
+import { ConfirmForm, DialogButton, Field, Form, PublicField, type ReadField } from '../ui/Dialog';
 import { Icon } from '../ui/Icon';
 import { ErrorMessage } from '../ui/messages';
+import { canCreateIn, useWorkspaceLabel } from '../workspaces/workspaces';
 
 const EXPORTS = {
   db: 'Plain SQLite file',
@@ -16,6 +20,7 @@ const EXPORTS = {
 
 export function SettingsPage({ project }: { project: ProjectInfo }) {
   const isOwner = project.role === 'owner';
+  const label = useWorkspaceLabel();
   const update = (change: object) => request('PATCH', `v1/projects/${project.id}`, change);
   return (
     <div className="page">
@@ -23,10 +28,8 @@ export function SettingsPage({ project }: { project: ProjectInfo }) {
         <div className="row">
           <h2 className="grow">{t('Project')}</h2>
           {isOwner && (
-            <DialogButton title={t('Rename')}>
-              <Form action={t('Rename')} onSubmit={(field) => update({ name: field('name') })}>
-                <NameField value={project.name} />
-              </Form>
+            <DialogButton label={t('Edit')} title={t('Edit project')}>
+              <EditProject project={project} />
             </DialogButton>
           )}
           {isOwner && (
@@ -38,6 +41,18 @@ export function SettingsPage({ project }: { project: ProjectInfo }) {
           )}
         </div>
         <dl>
+          <dt>{t('Title')}</dt>
+          <dd>{titleOf(project)}</dd>
+          <dt>{t('Name')}</dt>
+          <dd>{project.name ?? <span className="soft">{t('None')}</span>}</dd>
+          {project.by !== null && (
+            <>
+              <dt>{t('Workspace')}</dt>
+              <dd>
+                <a href={href(`workspaces/${project.workspace}`)}>{label(project.workspace)}</a>
+              </dd>
+            </>
+          )}
           <dt>ID</dt>
           <dd>
             <code>{project.id}</code>
@@ -48,11 +63,9 @@ export function SettingsPage({ project }: { project: ProjectInfo }) {
             {project.outdated && <span className="badge warning">{t('outdated')}</span>}
           </dd>
           <dt>{t('Access')}</dt>
-          <dd>{t(project.public ? 'Anyone can read it' : 'As set by tokens and the server')}</dd>
+          <dd>{t(project.public ? 'Anyone who knows its ID can read it' : 'Members, links and tokens')}</dd>
           <dt>{t('Created')}</dt>
-          <dd>
-            {formatTime(project.created)} · {project.by}
-          </dd>
+          <dd>{[formatTime(project.created), project.by].filter(Boolean).join(' · ')}</dd>
           <dt>{t('Version')}</dt>
           <dd>{project.version?.toLocaleString()}</dd>
           <dt>{t('Size')}</dt>
@@ -62,6 +75,14 @@ export function SettingsPage({ project }: { project: ProjectInfo }) {
             {project.users.join(', ')}{' '}
             <span className="badge">{t('{n} connection|{n} connections', { n: project.connections })}</span>
           </dd>
+          {metaText(project) && (
+            <>
+              <dt>{t('Metadata')}</dt>
+              <dd>
+                <code>{JSON.stringify(project.meta)}</code>
+              </dd>
+            </>
+          )}
         </dl>
       </section>
       <section className="card padded">
@@ -86,7 +107,11 @@ export function SettingsPage({ project }: { project: ProjectInfo }) {
         <section className="card padded">
           <div className="row spread">
             <h2>{t('Delete project')}</h2>
-            <DialogButton className="danger" label={t('Delete')} title={t('Delete “{name}”?', { name: project.name })}>
+            <DialogButton
+              className="danger"
+              label={t('Delete')}
+              title={t('Delete “{name}”?', { name: titleOf(project) })}
+            >
               <DeleteProject project={project} />
             </DialogButton>
           </div>
@@ -126,21 +151,49 @@ function Snapshots({ project }: { project: ProjectInfo }) {
   );
 }
 
-function DeleteProject({ project }: { project: ProjectInfo }) {
-  const [typed, setTyped] = useState('');
+const metaText = ({ meta }: ProjectInfo): string => (Object.keys(meta).length > 0 ? JSON.stringify(meta, null, 2) : '');
+
+function EditProject({ project }: { project: ProjectInfo }) {
+  const [before] = useState(project);
+  const user = useUser().data;
+  const save = (field: ReadField) => {
+    const { title, name } = readTitleAndName(field);
+    // Only what the user has changed is sent: an application may have changed the rest in the meantime. The title goes
+    // with a new name, because a project without a title shows its name.
+    return request('PATCH', `v1/projects/${project.id}`, {
+      ...(title !== before.title && { title }),
+      ...(name !== before.name && { title, name }),
+      ...(field('meta') !== metaText(before) && { meta: parseJson(field('meta') || '{}') }),
+    });
+  };
   return (
-    <Form
-      danger
+    <Form action={t('Save')} onSubmit={save}>
+      <TitleAndName title={before.title} name={before.name} canName={canCreateIn(user, project.workspace)} />
+      <Field label={t('Metadata')} hint={t('A JSON object for your application, such as tags or a folder.')}>
+        {(control) => (
+          <textarea
+            {...control}
+            name="meta"
+            className="code"
+            rows={5}
+            spellCheck={false}
+            defaultValue={metaText(before)}
+          />
+        )}
+      </Field>
+    </Form>
+  );
+}
+
+function DeleteProject({ project }: { project: ProjectInfo }) {
+  return (
+    <ConfirmForm
       action={t('Delete')}
-      disabled={typed !== project.name}
+      confirmation={titleOf(project)}
       onSubmit={() => request('DELETE', `v1/projects/${project.id}`)}
       onSuccess={() => location.assign('#/')}
     >
       <p>{t('This deletes the project with its whole history and disconnects its users. It cannot be undone.')}</p>
-      <label>
-        {t('Type its name to confirm')}
-        <input autoComplete="off" value={typed} onChange={({ target }) => setTyped(target.value)} />
-      </label>
-    </Form>
+    </ConfirmForm>
   );
 }

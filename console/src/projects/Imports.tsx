@@ -1,11 +1,14 @@
-import { useLayoutEffect, useRef, useState } from 'react';
+import { useEffectEvent, useLayoutEffect, useRef, useState } from 'react';
 import { newId } from 'sharelite';
 import { queries, request } from '../app/api';
 import { shared } from '../app/state';
 import { t } from '../app/text';
+import { Dialog, Form } from '../ui/Dialog';
 import { Icon } from '../ui/Icon';
 import { ErrorMessage } from '../ui/messages';
-import { importFile, isDatabase, type Progress, type Report } from './importFile';
+import { useWorkspaces } from '../workspaces/workspaces';
+import { importFile, isDatabase, type Progress, type Report, type Target } from './importFile';
+import { readTitleAndName, TitleAndName, WorkspaceField } from './projectFields';
 
 interface Upload {
   id: string;
@@ -19,7 +22,9 @@ interface Upload {
 /** Imports continue while the user is on another page of the console. */
 export const uploads = shared<Upload[]>([]);
 
-async function start(file: File): Promise<void> {
+const stemOf = ({ name }: File): string => name.replace(/\.[^.]+$/, '') || name;
+
+async function start(file: File, target: Target): Promise<void> {
   const id = newId();
   const controller = new AbortController();
   const update = (change: Partial<Upload>) =>
@@ -34,13 +39,7 @@ async function start(file: File): Promise<void> {
       throw new Error(
         t('This is not a SQLite file. To import a CSV file, open a table of a project and select “Import CSV”.'),
       );
-    const { report } = await importFile(
-      file,
-      file.name.replace(/\.[^.]+$/, '') || file.name,
-      request,
-      (progress) => update({ progress }),
-      controller.signal,
-    );
+    const { report } = await importFile(file, target, request, (progress) => update({ progress }), controller.signal);
     update({ report });
     await queries.invalidateQueries();
   } catch (error) {
@@ -48,8 +47,20 @@ async function start(file: File): Promise<void> {
   }
 }
 
-/** Also accepts files that are dropped anywhere on the page. */
-export function ImportButton() {
+/**
+ * Also accepts files that are dropped anywhere on the page. Without workspaces, they are imported at once under their
+ * own names; otherwise a dialog asks for each file.
+ */
+export function ImportButton({ workspace }: { workspace: string | undefined }) {
+  const { isSimple } = useWorkspaces();
+  const [waiting, setWaiting] = useState<{ id: string; file: File }[]>([]);
+  const [next] = waiting;
+  const accept = (files: FileList) => {
+    const added = [...files].map((file) => ({ id: newId(), file }));
+    if (isSimple && workspace === undefined) added.forEach(({ file }) => void start(file, { name: stemOf(file) }));
+    else setWaiting((before) => [...before, ...added]);
+  };
+  const onDrop = useEffectEvent(accept);
   const input = useRef<HTMLInputElement>(null);
   const [depth, setDepth] = useState(0);
   useLayoutEffect(() => {
@@ -61,7 +72,7 @@ export function ImportButton() {
       if (event.type === 'dragleave') setDepth((before) => before - 1);
       if (event.type !== 'drop') return;
       setDepth(0);
-      [...event.dataTransfer.files].forEach(start);
+      onDrop(event.dataTransfer.files);
     };
     for (const type of ['dragenter', 'dragover', 'dragleave', 'drop'] as const)
       addEventListener(type, handle, { signal: controller.signal });
@@ -76,7 +87,7 @@ export function ImportButton() {
         multiple
         hidden
         onChange={({ target }) => {
-          [...target.files!].forEach(start);
+          accept(target.files!);
           target.value = '';
         }}
       />
@@ -84,6 +95,23 @@ export function ImportButton() {
         <Icon name="upload" />
         {t('Import a file')}
       </button>
+      {next && (
+        <Dialog
+          key={next.id}
+          title={t('Import “{name}”', { name: next.file.name })}
+          onClose={() => setWaiting((before) => before.filter((each) => each !== next))}
+        >
+          <Form
+            action={t('Import')}
+            onSubmit={(field) =>
+              void start(next.file, { workspace: workspace ?? field('workspace'), ...readTitleAndName(field) })
+            }
+          >
+            <TitleAndName title={stemOf(next.file)} />
+            {workspace === undefined && <WorkspaceField />}
+          </Form>
+        </Dialog>
+      )}
       {depth > 0 && <div className="drop-zone">{t('Drop SQLite files to import them')}</div>}
     </>
   );

@@ -1,152 +1,186 @@
 import { useState } from 'react';
-import { json, statusOf, useContracts, useProjects, useUser, type ProjectInfo } from '../app/api';
-import { href } from '../app/route';
+import { json, statusOf, titleOf, useContracts, useProjects, useUser, type ProjectInfo } from '../app/api';
+import { href, route, setQuery } from '../app/route';
 import { PageError } from '../app/SignIn';
-import { formatBytes, formatTime, t } from '../app/text';
+import { formatBytes, formatDate, formatTime, t } from '../app/text';
 import { parseJson } from '../data/values';
-import { Avatars } from '../ui/controls';
-import { DialogButton, Form, NameField, PublicField } from '../ui/Dialog';
+import { Avatars, MoreButton, SearchBox } from '../ui/controls';
+import { DialogButton, Form, PublicField, type ReadField } from '../ui/Dialog';
 import { Icon } from '../ui/Icon';
 import { Empty, ErrorMessage, Loading } from '../ui/messages';
+import { canCreateIn, DEFAULT_WORKSPACE, useWorkspaceLabel, useWorkspaces } from '../workspaces/workspaces';
 import { ImportButton, Imports } from './Imports';
+import { readTitleAndName, TitleAndName, WorkspaceField } from './projectFields';
 
-const PAGE_SIZE = 100;
-const SAMPLE = `import { openStore } from 'sharelite';
-const store = await openStore({ project: 'name:plan', contract: 'todo' });`;
+const sample = (workspace = DEFAULT_WORKSPACE) => `import { openStore } from 'sharelite';
+const store = await openStore({ project: 'name:${workspace === DEFAULT_WORKSPACE ? '' : `${workspace}/`}plan', contract: 'todo' });`;
 
 export const openProject = (id: string): void => location.assign(href(`projects/${id}`));
 
-export function ProjectList() {
-  const { data, error } = useProjects();
-  const canCreate = useUser().data?.can_create;
-  const [filter, setFilter] = useState('');
-  const [limit, setLimit] = useState(PAGE_SIZE);
-  if (statusOf(error) === 401)
-    return (
-      <main>
-        <PageError error={error} />
-      </main>
-    );
-  const projects = data?.projects ?? [];
-  const matches = projects
-    .filter(({ name }) => name.toLowerCase().includes(filter.trim().toLowerCase()))
-    .sort((a, b) => a.name.localeCompare(b.name));
-  const total = (of: 'size' | 'connections') => projects.reduce((sum, project) => sum + (project[of] ?? 0), 0);
+/** The projects of a workspace, or without one, all that the user can open. */
+export function ProjectList({ workspace }: { workspace: string | undefined }) {
+  const { q = '', sort = 'title' } = route.use().query;
+  const { projects, error, loadMore } = useProjects(workspace, q.trim(), sort);
+  const user = useUser().data;
+  const { isSimple, isLoading } = useWorkspaces();
+  const label = useWorkspaceLabel();
+  if (statusOf(error) === 401) return <PageError error={error} />;
+  if (isLoading) return <Loading />;
+  const canCreate = workspace === undefined ? user?.can_create : canCreateIn(user, workspace);
+  const heading = workspace === undefined ? t(isSimple ? 'Projects' : 'All projects') : label(workspace);
   return (
-    <main>
-      <div className="page">
-        <div className="row">
-          <div className="grow">
-            <h1>{t('Projects')}</h1>
-            {data && (
-              <p className="soft">
-                {t('{n} project|{n} projects', { n: projects.length })} · {formatBytes(total('size'))} ·{' '}
-                {t('{n} online', { n: total('connections') })}
-              </p>
-            )}
-          </div>
-          <input
-            type="search"
-            placeholder={t('Filter by name')}
-            aria-label={t('Filter by name')}
-            value={filter}
-            onChange={({ target }) => setFilter(target.value)}
-          />
-          {canCreate && <ImportButton />}
-          {canCreate && (
-            <DialogButton
-              className="primary"
-              title={t('New project')}
-              label={
-                <>
-                  <Icon name="plus" />
-                  {t('New project')}
-                </>
-              }
-            >
-              <NewProject />
-            </DialogButton>
-          )}
+    <div className="page">
+      {workspace !== undefined && <title>{`${heading} · Sharelite`}</title>}
+      <div className="row">
+        <div className="grow heading">
+          <h1>{heading}</h1>
+          {projects && <p className="soft">{summary(projects, loadMore !== undefined)}</p>}
         </div>
-        <Imports />
-        <ErrorMessage error={error} />
-        {!data && !error && <Loading />}
-        {data?.projects.length === 0 && (
-          <Empty icon="table" title={t('No projects yet')}>
-            {canCreate && (
+        <SearchBox label={t('Search by title')} value={q} onChange={(text) => setQuery({ q: text })} />
+        {canCreate && <ImportButton workspace={workspace} />}
+        {canCreate && (
+          <DialogButton
+            className="primary"
+            title={t('New project')}
+            label={
               <>
-                <p>
-                  {t(
-                    'A project is one SQLite database with its full history. Create one here, drop a SQLite file, or use code:',
-                  )}
-                </p>
-                <pre>{SAMPLE}</pre>
+                <Icon name="plus" />
+                {t('New project')}
               </>
-            )}
-          </Empty>
-        )}
-        {projects.length > 0 && (
-          <div className="card">
-            <table className="list projects" aria-label={t('Projects')}>
-              <thead>
-                <tr>
-                  <th>{t('Name')}</th>
-                  <th>{t('Online')}</th>
-                  <th className="number wide-only">{t('Version')}</th>
-                  <th className="number">{t('Size')}</th>
-                  <th className="number wide-only">{t('Last change')}</th>
-                </tr>
-              </thead>
-              <tbody>
-                {matches.slice(0, limit).map((project) => (
-                  <ProjectRow key={project.id} project={project} />
-                ))}
-              </tbody>
-            </table>
-          </div>
-        )}
-        {matches.length > limit && (
-          <button className="more" onClick={() => setLimit(limit + PAGE_SIZE)}>
-            {t('Show more')}
-          </button>
+            }
+          >
+            <NewProject workspace={workspace} />
+          </DialogButton>
         )}
       </div>
-    </main>
+      <Imports />
+      <ErrorMessage error={error} />
+      {!projects && !error && <Loading />}
+      {projects?.length === 0 && (
+        <Empty icon="table" title={t(q ? 'No project has this in its title' : 'No projects yet')}>
+          {!q && canCreate && (
+            <>
+              <p>
+                {t(
+                  'A project is one SQLite database with its full history. Create one here, drop a SQLite file, or use code:',
+                )}
+              </p>
+              <pre>{sample(workspace)}</pre>
+            </>
+          )}
+          {!q && user && !user.can_create && <p>{t('Projects that are shared with you appear here.')}</p>}
+        </Empty>
+      )}
+      {projects && projects.length > 0 && (
+        <div className="card">
+          <table className="list projects" aria-label={t('Projects')}>
+            <thead>
+              <tr>
+                <SortHeader label={t('Title')} first="title" second="-title" sort={sort} />
+                <th>{t('Online')}</th>
+                <th className="number wide-only">{t('Version')}</th>
+                <th className="number wide-only">{t('Size')}</th>
+                <th className="number wide-only">{t('Last change')}</th>
+                <SortHeader className="number" label={t('Created')} first="-created" second="created" sort={sort} />
+              </tr>
+            </thead>
+            <tbody>
+              {projects.map((project) => (
+                <ProjectRow
+                  key={project.id}
+                  project={project}
+                  workspace={
+                    workspace === undefined && !(isSimple && project.workspace === DEFAULT_WORKSPACE)
+                      ? label(project.workspace)
+                      : undefined
+                  }
+                />
+              ))}
+            </tbody>
+          </table>
+        </div>
+      )}
+      <MoreButton action={loadMore} />
+    </div>
   );
 }
 
-function ProjectRow({ project }: { project: ProjectInfo }) {
-  const source = project.contract ?? t('own contract');
+/** Totals are known only when the list is complete. */
+function summary(projects: ProjectInfo[], hasMore: boolean): string {
+  if (hasMore) return t('More than {n} projects', { n: projects.length });
+  const total = (of: 'size' | 'connections') => projects.reduce((sum, project) => sum + (project[of] ?? 0), 0);
+  return [
+    t('{n} project|{n} projects', { n: projects.length }),
+    formatBytes(total('size')),
+    t('{n} online', { n: total('connections') }),
+  ].join(' · ');
+}
+
+/** `first`, `second`: the orders after one click and after two. `sort`: the current one. */
+function SortHeader({
+  label,
+  first,
+  second,
+  sort,
+  className,
+}: {
+  label: string;
+  first: string;
+  second: string;
+  sort: string;
+  className?: string;
+}) {
+  const direction = sort.startsWith('-') ? 'descending' : 'ascending';
+  const isCurrent = sort === first || sort === second;
+  return (
+    <th className={className} aria-sort={isCurrent ? direction : undefined}>
+      <button onClick={() => setQuery({ sort: sort === first ? second : first })}>
+        {label}
+        {isCurrent && <Icon name={direction === 'ascending' ? 'up' : 'down'} />}
+      </button>
+    </th>
+  );
+}
+
+function ProjectRow({ project, workspace }: { project: ProjectInfo; workspace: string | undefined }) {
+  const details = [
+    workspace,
+    project.contract ?? t('own contract'),
+    project.by && t('by {user}', { user: project.by }),
+  ];
   return (
     <tr>
       <td>
-        <a href={href(`projects/${project.id}`)}>{project.name}</a>{' '}
+        <a href={href(`projects/${project.id}`)}>{titleOf(project)}</a>{' '}
         {project.public && <span className="badge">{t('public')}</span>}
         <small className={project.problem ? 'error' : 'soft'}>
-          {project.problem ?? `${source} · ${t('by {user}', { user: project.by })}`}
+          {project.problem ?? details.filter(Boolean).join(' · ')}
         </small>
       </td>
       <td>
         <Avatars users={project.users} />
       </td>
       <td className="number wide-only">{project.version?.toLocaleString()}</td>
-      <td className="number">{project.size !== null && formatBytes(project.size)}</td>
+      <td className="number wide-only">{project.size !== null && formatBytes(project.size)}</td>
       <td className="number wide-only">{project.updated !== null && formatTime(project.updated)}</td>
+      <td className="number">{formatDate(project.created)}</td>
     </tr>
   );
 }
 
-function NewProject() {
+function NewProject({ workspace }: { workspace: string | undefined }) {
   const { data, error } = useContracts();
   // `none`, `own`, or `=` and the name of a contract.
   const [choice, setChoice] = useState('none');
-  const create = (field: (name: string) => string) => {
+  const create = (field: ReadField) => {
     const contract = choice === 'own' ? parseJson(field('document')) : choice === 'none' ? undefined : choice.slice(1);
-    return json<ProjectInfo>('POST', 'v1/projects', { name: field('name'), public: field('public') !== '', contract });
+    const body = { ...readTitleAndName(field), public: field('public') !== '', contract };
+    return json<ProjectInfo>('POST', `v1/workspaces/${workspace ?? field('workspace')}/projects`, body);
   };
   return (
     <Form action={t('Create')} onSubmit={create} onSuccess={({ id }) => openProject(id)}>
-      <NameField />
+      <TitleAndName />
+      {workspace === undefined && <WorkspaceField />}
       <label>
         {t('Contract')}
         <select value={choice} onChange={({ target }) => setChoice(target.value)}>

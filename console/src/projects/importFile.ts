@@ -18,9 +18,14 @@ export interface Report {
   rows: Record<string, number>;
   skipped: { kind: string; name: string; reason: string }[];
 }
-interface Import {
+/** The project to create. Without a workspace, it is in the default one. */
+export interface Target {
+  workspace?: string;
+  title?: string;
+  name: string | null;
+}
+interface Import extends Required<Target> {
   id: string;
-  name: string;
   state: string;
   size: number;
   piece: number;
@@ -37,7 +42,7 @@ export async function isDatabase(file: Blob): Promise<boolean> {
 /** Creates a project from a file. `signal` cancels the import. */
 export async function importFile(
   file: Blob,
-  name: string,
+  { workspace = 'default', title = '', name }: Target,
   send: Send,
   onProgress: (progress: Progress) => void,
   signal: AbortSignal,
@@ -45,8 +50,9 @@ export async function importFile(
   const hash = await hashOf(file);
   signal.throwIfAborted();
   // Resume only with a hash: without one, an edit since the interruption would go unnoticed.
-  const interrupted = hash === undefined ? undefined : await findInterrupted(file, name, send);
-  let current: Import = interrupted ?? (await json(send('POST', 'v1/imports', { name, size: file.size })));
+  const interrupted = hash === undefined ? undefined : await findInterrupted(file, { workspace, title, name }, send);
+  let current: Import =
+    interrupted ?? (await json(send('POST', `v1/workspaces/${workspace}/imports`, { title, name, size: file.size })));
   const path = `v1/imports/${current.id}`;
   const cancel = () =>
     send('DELETE', path).catch((error: unknown) => console.warn('The cancelled import was not removed:', error));
@@ -82,9 +88,11 @@ export async function importFile(
   return current;
 }
 
-async function findInterrupted(file: Blob, name: string, send: Send): Promise<Import | undefined> {
+async function findInterrupted(file: Blob, target: Required<Target>, send: Send): Promise<Import | undefined> {
   const { imports } = await json<{ imports: Import[] }>(send('GET', 'v1/imports'));
-  return imports.find((one) => one.name === name && one.size === file.size && one.state === 'receiving');
+  const isSame = (one: Import) =>
+    one.workspace === target.workspace && one.title === target.title && one.name === target.name;
+  return imports.find((one) => isSame(one) && one.size === file.size && one.state === 'receiving');
 }
 
 /** Retries if the server is unavailable for a moment. */

@@ -1,7 +1,10 @@
-import { statusOf, useContracts, usePolled, useUser } from '../app/api';
+import { statusOf, useContracts, usePolled, usePolledPages, useUser } from '../app/api';
 import { PageError } from '../app/SignIn';
 import { t } from '../app/text';
+import { MoreButton } from '../ui/controls';
 import { ErrorMessage, Loading } from '../ui/messages';
+import { WorkspacesCard } from '../workspaces/WorkspaceList';
+import { useWorkspaces } from '../workspaces/workspaces';
 
 interface Member {
   node: string;
@@ -27,13 +30,13 @@ interface BackupStatus {
 }
 
 export function ServerPage() {
-  const { data, error } = useContracts();
+  const { data: user, error } = useUser();
   const health = usePolled<object>('readyz');
-  const isOwner = useUser().data?.role === 'owner';
-  if (statusOf(error) === 401)
+  const { error: listError } = useWorkspaces();
+  if (statusOf(listError) === 401)
     return (
       <main>
-        <PageError error={error} />
+        <PageError error={listError} />
       </main>
     );
   return (
@@ -44,21 +47,30 @@ export function ServerPage() {
           {health.data && !health.error && <span className="badge good">{t('ready')}</span>}
         </div>
         <ErrorMessage error={health.error ?? error} />
-        <Cluster />
-        {isOwner && <Backup />}
-        <section className="card padded">
-          <h2>{t('Contracts')}</h2>
-          <p className="soft">{t('Add or change a contract with “sharelite contract push FILE”.')}</p>
-          <div className="row">
-            {data?.contracts.map(({ name, version }) => (
-              <span key={name} className="badge">
-                {name} · {t('Version {n}', { n: version })}
-              </span>
-            ))}
-          </div>
-        </section>
+        {user?.admin && <Cluster />}
+        {user?.admin && <Backup />}
+        <WorkspacesCard />
+        {user?.can_create && <Contracts />}
       </div>
     </main>
+  );
+}
+
+function Contracts() {
+  const { data, error } = useContracts();
+  return (
+    <section className="card padded">
+      <h2>{t('Contracts')}</h2>
+      <p className="soft">{t('Add or change a contract with “sharelite contract push FILE”.')}</p>
+      <ErrorMessage error={error} />
+      <div className="row">
+        {data?.contracts.map(({ name, version }) => (
+          <span key={name} className="badge">
+            {name} · {t('Version {n}', { n: version })}
+          </span>
+        ))}
+      </div>
+    </section>
   );
 }
 
@@ -139,7 +151,8 @@ function Node({ member }: { member: Member }) {
 }
 
 function Backup() {
-  const { data, error } = usePolled<BackupStatus>('v1/backup');
+  const { pages, error, loadMore } = usePolledPages<BackupStatus>('v1/backup');
+  const data = pages?.[0];
   return (
     <section className="card padded" aria-label={t('Backup')}>
       <div className="row">
@@ -174,18 +187,21 @@ function Backup() {
                 </tr>
               </thead>
               <tbody>
-                {data.projects.map(({ id, name, version, snapshot, problem }) => (
-                  <tr key={id}>
-                    <td>
-                      {name}
-                      <small className="error">{problem}</small>
-                    </td>
-                    <td className="number">{version ?? '–'}</td>
-                    <td className="number">{snapshot ?? '–'}</td>
-                  </tr>
-                ))}
+                {pages
+                  .flatMap(({ projects }) => projects)
+                  .map(({ id, name, version, snapshot, problem }) => (
+                    <tr key={id}>
+                      <td>
+                        {name}
+                        <small className="error">{problem}</small>
+                      </td>
+                      <td className="number">{version ?? '–'}</td>
+                      <td className="number">{snapshot ?? '–'}</td>
+                    </tr>
+                  ))}
               </tbody>
             </table>
+            <MoreButton action={loadMore} />
           </div>
         </>
       )}

@@ -1,5 +1,5 @@
 import { useMutation } from '@tanstack/react-query';
-import { createContext, useContext, useLayoutEffect, useRef, useState, type ReactNode } from 'react';
+import { createContext, useContext, useId, useLayoutEffect, useRef, useState, type ReactNode } from 'react';
 import { createPortal } from 'react-dom';
 import { queries } from '../app/api';
 import { t } from '../app/text';
@@ -71,11 +71,13 @@ export function DialogButton({
   );
 }
 
+/** Returns the trimmed value of the control with a name. */
+export type ReadField = (name: string) => string;
+
 interface FormProps<T> {
   /** The label of the submit button. */
   action: string;
-  /** `field` returns the trimmed value of the control with a name. */
-  onSubmit: (field: (name: string) => string) => T | Promise<T>;
+  onSubmit: (field: ReadField) => T | Promise<T>;
   /** Not called if the user has left the form in the meantime. */
   onSuccess?: (result: T) => void;
   disabled?: boolean;
@@ -120,19 +122,41 @@ export function Form<T>({ action, onSubmit, onSuccess, disabled, danger, childre
   );
 }
 
-export function NameField({ value }: { value?: string }) {
+/** A form for an action that cannot be undone. The user must type `confirmation` first. */
+export function ConfirmForm<T>({ confirmation, children, ...form }: FormProps<T> & { confirmation: string }) {
+  const [typed, setTyped] = useState('');
+  // A title may have spaces that the page does not show.
+  const words = (text: string) => text.trim().split(/\s+/).join(' ');
   return (
-    <label>
-      {t('Name')}
-      <input
-        name="name"
-        required
-        maxLength={200}
-        autoComplete="off"
-        defaultValue={value}
-        onFocus={({ target }) => target.select()}
-      />
-    </label>
+    <Form {...form} danger disabled={words(typed) !== words(confirmation)}>
+      {children}
+      <label>
+        {t('Type “{text}” to confirm', { text: confirmation })}
+        <input autoComplete="off" value={typed} onChange={({ target }) => setTyped(target.value)} />
+      </label>
+    </Form>
+  );
+}
+
+/** A control with a label and an explanation. `children` gets the attributes that connect them. */
+export function Field({
+  label,
+  hint,
+  children,
+}: {
+  label: string;
+  hint: string;
+  children: (control: { id: string; 'aria-describedby': string }) => ReactNode;
+}) {
+  const id = useId();
+  return (
+    <div className="hinted">
+      <label htmlFor={id}>{label}</label>
+      {children({ id, 'aria-describedby': `${id}-hint` })}
+      <small id={`${id}-hint`} className="soft">
+        {hint}
+      </small>
+    </div>
   );
 }
 
@@ -140,7 +164,7 @@ export function PublicField({ value }: { value?: boolean }) {
   return (
     <label className="check">
       <input type="checkbox" name="public" defaultChecked={value} />
-      {t('Anyone can read it')}
+      {t('Anyone who knows its ID can read it')}
     </label>
   );
 }

@@ -3,6 +3,7 @@ import type { ComponentProps } from 'react';
 const CIRCLE = 'M8 2a6 6 0 1 0 0 12A6 6 0 0 0 8 2';
 const PATHS = {
   table: 'M2 3h12v10H2zM2 6.5h12M6 3v10',
+  workspace: 'M2 3.5h4.5L8 5.5h6v7H2z',
   history: `${CIRCLE}M8 5v3l2 2`,
   contract: 'M2 2h5v4H2zM9 10h5v4H9zM4.5 6v6H9',
   sql: 'M3 4l4 4-4 4M9 12h4',

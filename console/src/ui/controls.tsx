@@ -1,5 +1,5 @@
 import { useMutation, type UseInfiniteQueryResult } from '@tanstack/react-query';
-import type { ComponentProps } from 'react';
+import { useEffect, useEffectEvent, useState, type ComponentProps } from 'react';
 import { t, type Message } from '../app/text';
 import { ErrorMessage, Loading, notifyError } from './messages';
 
@@ -35,12 +35,51 @@ export function More({ query }: { query: UseInfiniteQueryResult }) {
     <>
       {query.isPending && <Loading />}
       <ErrorMessage error={query.error} />
-      {query.hasNextPage && (
-        <ActionButton className="more" action={() => query.fetchNextPage()}>
-          {t('Show more')}
-        </ActionButton>
-      )}
+      <MoreButton action={query.hasNextPage ? () => query.fetchNextPage() : undefined} />
     </>
+  );
+}
+
+export function MoreButton({ action }: { action: (() => Promise<unknown>) | undefined }) {
+  return (
+    action && (
+      <ActionButton className="more" action={action}>
+        {t('Show more')}
+      </ActionButton>
+    )
+  );
+}
+
+const TYPING_PAUSE_MS = 200;
+
+/** Reports its text when the user pauses, so that not every key causes a request. */
+export function SearchBox({
+  label,
+  value,
+  onChange,
+}: {
+  label: string;
+  value: string;
+  onChange: (text: string) => void;
+}) {
+  const [draft, setDraft] = useState<string>();
+  const report = useEffectEvent(onChange);
+  useEffect(() => {
+    if (draft === undefined) return undefined;
+    const timer = setTimeout(() => {
+      report(draft);
+      setDraft(undefined);
+    }, TYPING_PAUSE_MS);
+    return () => clearTimeout(timer);
+  }, [draft]);
+  return (
+    <input
+      type="search"
+      placeholder={label}
+      aria-label={label}
+      value={draft ?? value}
+      onChange={({ target }) => setDraft(target.value)}
+    />
   );
 }
 

@@ -57,7 +57,7 @@ function describeCounts(rows: ImportedRow[]): string {
 async function importDatabase(file: File, imports: Imports, notify: Notify, signal: AbortSignal): Promise<void> {
   const name = file.name.replace(/\.[^.]+$/, '') || file.name;
   notify(fileWords().importing(file.name));
-  const { report } = await imports.importFile(file, name, request, () => undefined, signal);
+  const { report } = await imports.importFile(file, { name }, request, () => undefined, signal);
   const tables = Object.keys(report.rows).length;
   const rows = Object.values(report.rows).reduce((sum, count) => sum + count, 0);
   notify(fileWords().imported(name, tables, rows));
@@ -86,7 +86,7 @@ interface Imports {
   isDatabase(file: File): Promise<boolean>;
   importFile(
     file: File,
-    name: string,
+    target: { name: string },
     send: typeof request,
     onProgress: (progress: unknown) => void,
     signal: AbortSignal,

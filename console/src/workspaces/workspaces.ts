@@ -1,0 +1,31 @@
+/** The user's workspaces, and what the user may do in them. */
+import { usePolledPages, useUser, type User, type WorkspaceRole } from '../app/api';
+import { t } from '../app/text';
+
+export const DEFAULT_WORKSPACE = 'default';
+export const WORKSPACE_PATTERN = '[a-z0-9_\\-]{1,64}';
+
+export const roleIn = (user: User | undefined, workspace: string): WorkspaceRole | undefined =>
+  user?.admin ? 'owner' : Object.entries(user?.workspaces ?? {}).find(([name]) => name === workspace)?.[1];
+
+export const canCreateIn = (user: User | undefined, workspace: string): boolean =>
+  (roleIn(user, workspace) ?? 'reader') !== 'reader';
+
+/** The workspaces in the user's token, or all for an admin. `isSimple`: there is none besides the default one. */
+export function useWorkspaces() {
+  const { pages, error, loadMore } = usePolledPages<{ workspaces: { name: string }[] }>('v1/workspaces');
+  const names = pages?.flatMap(({ workspaces }) => workspaces.map(({ name }) => name)) ?? [];
+  return {
+    names,
+    error,
+    loadMore,
+    isLoading: !pages && !error,
+    isSimple: names.every((name) => name === DEFAULT_WORKSPACE),
+  };
+}
+
+/** The name of a personal workspace is a hash, so it is shown under a label. */
+export function useWorkspaceLabel(): (name: string) => string {
+  const personal = useUser().data?.personal_workspace;
+  return (name) => (name === personal ? t('Personal') : name);
+}
