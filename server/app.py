@@ -300,10 +300,12 @@ class Sharelite(Starlette):
             await asyncio.get_running_loop().run_in_executor(workers.reads, start)
         stack.push_async_callback(exports.close)
         stack.push_async_callback(imports.close)
+        imports.expire_regularly()
         jobs: list[LogFollower] = [SnapshotMaintenance(catalog, settings.snapshots, workers.reads), texts]
         jobs.append(HistoryEraser(catalog))
         if backup is not None:
             jobs.append(backup.scheduler)
+        jobs.append(services.workspace_deletion)
         for job in jobs:
             job.start()
             stack.push_async_callback(job.close)

@@ -16,7 +16,6 @@ from pathlib import Path
 from typing import Any
 
 import apsw
-import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -43,7 +42,6 @@ from ..sync.log.project_log import (
     last_commit_time,
     last_complete_position,
     last_lost_entry,
-    read_entries,
     read_records,
 )
 from .backup_layout import (
@@ -73,6 +71,7 @@ EPOCH = "SELECT epoch FROM identity"
 DIGEST_AT = "SELECT digest FROM entries WHERE seq=?"
 IS_LOST = "SELECT 1 FROM entries WHERE seq=? AND kind='lost'"
 FIRST = "SELECT body FROM entries WHERE seq=1 AND kind='base'"
+WAS_DELETED = "SELECT 1 FROM tombstone WHERE id=?"
 #: Parallel chunk uploads per project.
 CONCURRENCY = 8
 #: Chunks uploaded within this many seconds are not uploaded again, because garbage collection keeps them. The second
@@ -195,12 +194,16 @@ class Uploader:
             self._write(replace(index, deleted=_now()), index)
 
     def delete_missed(self, catalog: Path) -> None:
-        """Mark all projects that the log of this server's catalog deletes, in case the server was killed before it
-        reported a deletion. Projects of other servers are not affected."""
-        stored = {name.name.split("/")[1] for name in self._backup.names(PROJECTS)}
-        with self._files.reading_log(catalog) as reader:
-            for project in stored & deleted_projects(reader):
+        """Mark all projects that this server's catalog has deleted, in case the server was killed before it reported a
+        deletion. Projects of other servers are not affected."""
+        for stored in self._backup.names(PROJECTS):
+            project = stored.name.split("/")[1]
+            if stored.name == index_key(project) and self._was_deleted(catalog, project):
                 self.delete(project)
+
+    def _was_deleted(self, catalog: Path, project: str) -> bool:
+        with system.using(catalog), closing(self._files.data(catalog / "data.db", "read")) as rows:
+            return bool(rows.execute(WAS_DELETED, (project,)).get)
 
     @contextmanager
     def _reading_log(self, folder: Path) -> Iterator[apsw.Connection]:
@@ -400,17 +403,6 @@ def _is_ahead(stored: BackupIndex, index: BackupIndex) -> bool:
         return start_seq(stored) > start_seq(index) or stored.seq > index.seq
     newest, own = (each.snapshots[-1].seq if each.snapshots else 0 for each in (stored, index))
     return stored.seq > index.seq or newest > own
-
-
-def deleted_projects(reader: apsw.Connection) -> set[str]:
-    """Projects that the log of a catalog has deleted. IDs are never reused."""
-    projects: set[str] = set()
-    for _, entry in read_entries(reader):
-        for commit in entry.commits:
-            if b'"d","project"' in commit.json:
-                changes = msgspec.json.decode(commit.json)["changes"]
-                projects.update(change[2][0] for change in changes if change[:2] == ["d", "project"])
-    return projects
 
 
 def _digest_at(reader: apsw.Connection, seq: int) -> str:

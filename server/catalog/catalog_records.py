@@ -23,12 +23,22 @@ CONTRACT: dict[str, Any] = {
     "properties": {
         "workspace": {
             "type": "array",
-            "x-sql": {"key": "name"},
+            "x-sql": {"key": "name", "index": ["deleting"]},
             "items": {
                 "type": "object",
                 "required": ["name"],
-                "properties": {"name": {"type": "string"}, "retention_days": {"type": "number"}},
+                "properties": {
+                    "name": {"type": "string"},
+                    "retention_days": {"type": "number"},
+                    "deleting": {"type": "boolean", "default": False},
+                },
             },
+        },
+        # The ids of deleted projects, for a node or a backup that has missed the deletion. The catalog's history is no
+        # substitute, because it is dropped.
+        "tombstone": {
+            "type": "array",
+            "items": {"type": "object", "required": ["id"], "properties": {"id": {"type": "string"}}},
         },
         "project": {
             "type": "array",
@@ -138,6 +148,7 @@ class WorkspaceRecord(Struct, frozen=True):
 
     name: str
     retention_days: float | None = None
+    deleting: bool = False
 
 
 class ProjectSettings(Struct, frozen=True):

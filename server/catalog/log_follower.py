@@ -136,6 +136,12 @@ class LogFollower(ABC):
                 pending.first_change = pending.last_change
                 self._plan(project)
 
+    def request_run(self, project: str) -> None:
+        """Run for a project as soon as it is its turn, even without a change."""
+        if self._is_active:
+            self._pending.setdefault(project, PendingRun()).requested = 0.0
+            self._plan(project)
+
     async def drain(self) -> None:
         """Run the changed projects now, and wait until nothing runs. Failed runs are not retried any sooner."""
         while True:
@@ -175,8 +181,7 @@ class LogFollower(ABC):
             self._maintenance.add(task)
             task.add_done_callback(self._maintenance.discard)
         for project in self.resume():
-            self._pending.setdefault(project, PendingRun()).requested = 0.0
-            self._plan(project)
+            self.request_run(project)
 
     def _deactivate(self) -> None:
         self._is_active = False

@@ -152,6 +152,10 @@ class ProjectFolders(ABC):
         self._snapshot_stores.remove(project)
         return self._summary(databases)
 
+    def project_ids(self) -> Iterator[str]:
+        """The ids of all projects that have a folder, in any order."""
+        return self._files.iterate_folders(self._data / "projects")
+
     def is_log_only(self, project: str) -> bool:
         """Whether `keep_only_log` has deleted the rows of this project. False for a new fork, which has no rows yet
         either."""

@@ -85,6 +85,10 @@ class ProjectIndex:
         """Find the project that a request created, or is creating."""
         return next(iter(self._find("workspace=? AND by=? AND request=?", workspace, by, request)), None)
 
+    def was_deleted(self, project: str) -> bool:
+        """Whether this catalog has deleted a project, as opposed to not knowing it yet. Ids are never reused."""
+        return bool(self._rows.select("SELECT id FROM tombstone WHERE id=?", project))
+
     def unfinished(self) -> list[ProjectRecord]:
         """Projects that are being created or deleted."""
         return self._find("state IN ('creating', 'deleting')")

@@ -6,6 +6,7 @@ import asyncio
 from typing import Any
 from weakref import WeakValueDictionary
 
+from ..common.errors import Conflict
 from ..common.model import Operation
 from .catalog_records import WorkspaceRecord
 from .catalog_rows import CachedTable, CatalogRows, WriteCatalog, to_record
@@ -32,6 +33,21 @@ class WorkspaceRegistry:
     async def update(self, name: str, by: str, **settings: Any) -> None:
         """Change some settings. This creates the workspace if necessary."""
         await self._write(by, workspace_operation(name, **settings))
+
+    def require_not_deleting(self, name: str) -> None:
+        """Raises Conflict while a workspace is being deleted."""
+        if self.get(name).deleting:
+            raise Conflict(f"workspace {name!r} is being deleted; try again when it is gone")
+
+    def next_deleting(self, after: str) -> str | None:
+        """The next workspace, by name, that is being deleted."""
+        rows = self._rows.select("SELECT name FROM workspace WHERE deleting=1 AND name > ? ORDER BY 1 LIMIT 1", after)
+        return rows[0]["name"] if rows else None
+
+    async def remove(self, name: str, by: str) -> None:
+        """Remove a workspace that has no projects, and the rows that cascade from it."""
+        async with self.lock(name):
+            await self._write(by, Operation("d", "workspace", (name,), {}))
 
     def lock(self, name: str) -> asyncio.Lock:
         """Hold this from a check until the change of a workspace or its projects that depends on it. Only the leader

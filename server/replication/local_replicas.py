@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import AsyncIterator
+from itertools import islice
+
 from ..catalog.catalog import Catalog
 from ..catalog.project_folders import CATALOG_ID
 from ..common.errors import NotFound, ShareliteError, Unavailable
 from ..project.project import Project
 from ..project.workers import Workers
 from .replica_folders import ReplicaFault, ReplicaFolders
+
+PAGE_FOLDERS = 100
 
 
 class LocalReplicas:
@@ -63,10 +69,13 @@ class LocalReplicas:
         await self._catalog.delete_summary(project)
         await self._workers.run_on_pipeline_thread(self._folders.close_and_rename, project, suffix)
 
-    async def unknown_folders(self) -> set[str]:
-        """Project folders that belong to no known project."""
-        found: list[str] = await self._workers.run_on_pipeline_thread(self._folders.folders)
-        return {project for project in found if self._catalog.projects.get_any(project) is None}
+    async def deleted_folders(self) -> AsyncIterator[str]:
+        """The deleted projects that still have a folder here. It reads the folders in pages."""
+        folders = self._folders.project_ids()
+        while page := await asyncio.to_thread(list, islice(folders, PAGE_FOLDERS)):
+            for project in page:
+                if self._catalog.projects.was_deleted(project):
+                    yield project
 
     async def close(self, project: str) -> None:
         """Close a project permanently. Clients are disconnected after at most 5 s."""

@@ -149,10 +149,6 @@ class ReplicaFolders(ProjectFolders):
             self._files.unlink(self._data / "synced-index")
             self._files.unlink(self._data / REFETCH_MARKER)
 
-    def folders(self) -> list[str]:
-        """The ids of all projects that have a folder."""
-        return self._files.folders(self._data / "projects")
-
     def _open(self, databases: ProjectDatabases) -> Project:
         project = databases.project
         first = self._cluster.apply_queue(project).peek()

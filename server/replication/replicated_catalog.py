@@ -29,6 +29,8 @@ logger = logging.getLogger(__name__)
 #: First and longest pause between attempts, in seconds; it doubles each time.
 MIN_PAUSE = 0.2
 MAX_PAUSE = 5.0
+#: The pause between two searches for the files of deleted projects.
+SWEEP_SECONDS = 6 * 3600.0
 
 
 class ReplicatedCatalog:
@@ -50,6 +52,7 @@ class ReplicatedCatalog:
         self._applied_version = 0
         self._changed = asyncio.Event()
         self._follow_task: asyncio.Task[None] | None = None
+        self._sweep_task: asyncio.Task[None] | None = None
         self._opening: dict[str, asyncio.Task[None]] = {}
 
     async def start(self) -> None:
@@ -57,24 +60,25 @@ class ReplicatedCatalog:
         own = await self._open_or_create()
         self._applied_version = own.version
         await self._catalog.load(own)
-        await self._remove_deleted(own)
         self._own = own  # only now can this node tell whether a project exists
         self._follow_task = asyncio.create_task(self._follow(own))
+        self._sweep_task = asyncio.create_task(self._remove_missed_deletions())
         self._notify()
 
-    async def _remove_deleted(self, own: Project) -> None:
-        """Delete the files of projects that the catalog's log marks as deleted. The node may have missed a deletion
-        or been stopped during one. Files that the log does not mention stay, because their project may be about to
-        arrive."""
-        unknown_folders = await self._replicas.unknown_folders()
-        version = 0
-        while unknown_folders and version < own.version:
-            for commit in await own.commits(version):
-                for change in decode_commit(commit.json).changes:
-                    if (change.table, change.op) == ("project", "d") and change.key[0] in unknown_folders:
-                        self._cluster.apply_queue(str(change.key[0])).close()
-                        await self._replicas.remove(str(change.key[0]))
-                version = commit.version
+    async def _remove_missed_deletions(self) -> None:
+        """Delete the files of deleted projects. The node may have missed a deletion or been stopped during one. Files
+        that the catalog does not know stay, because their project may be about to arrive."""
+        while True:
+            try:
+                async for project in self._replicas.deleted_folders():
+                    await self._remove(project)
+            except (ShareliteError, OSError) as problem:
+                logger.warning("the files of deleted projects stay for now: %s", problem)
+            await asyncio.sleep(SWEEP_SECONDS)
+
+    async def _remove(self, project: str) -> None:
+        self._cluster.apply_queue(project).close()
+        await self._replicas.remove(project)
 
     @property
     def ready(self) -> bool:
@@ -82,7 +86,7 @@ class ReplicatedCatalog:
         return self._follow_task is not None
 
     async def close(self) -> None:
-        tasks = [*self._opening.values(), *([self._follow_task] if self._follow_task else [])]
+        tasks = [*self._opening.values(), *(task for task in (self._follow_task, self._sweep_task) if task)]
         for task in tasks:
             task.cancel()
         if tasks:
@@ -196,7 +200,6 @@ class ReplicatedCatalog:
             for listener in self.on_nodes_change:
                 listener()
         elif change.table == "project" and change.op == "d":
-            self._cluster.apply_queue(str(change.key[0])).close()
-            await self._replicas.remove(str(change.key[0]))
+            await self._remove(str(change.key[0]))
         elif change.table == "project" and new.get("state") == "deleting":
             await self._replicas.close(str(change.key[0]))

@@ -45,6 +45,7 @@ class WorkspaceAction(Enum):
     LIST = "user", "list the projects there that one can open"
     CREATE = "member", "create, fork and import projects, and give them names"
     MANAGE = "owner", "get and change its settings, and remove users from all its projects"
+    DELETE = "owner", "delete it with all its projects"
 
     def __init__(self, role: Literal["user", "member", "owner", "admin"], description: str) -> None:
         self.role = role

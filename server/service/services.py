@@ -11,6 +11,7 @@ from ..backup.backup_scheduler import BackupScheduler
 from ..backup.restore_service import RestoreService
 from ..catalog.catalog import Catalog
 from ..catalog.text_compaction import TextCompaction
+from ..catalog.workspace_deletion import WorkspaceDeletion
 from ..common.metrics import Metrics
 from ..config import Limits
 from ..project.project import Project
@@ -55,6 +56,7 @@ class Services:
         self.texts = texts
         self.backup = backup
         self.limits = limits
+        self.workspace_deletion = WorkspaceDeletion(catalog, imports.cancel_in_workspace)
         self.transactions = InteractiveTransactions()
         self.stopping = False
         self._watchers: set[asyncio.Event] = set()

@@ -126,6 +126,12 @@ class WorkspaceAccess:
         await self._catalog.workspaces.update(self.name, self._user, **settings)
         logger.info("workspace updated", extra={"workspace": self.name, "user": self._user})
 
+    async def delete(self) -> None:
+        """Delete the workspace with everything in it. Raises as `WorkspaceDeletion.delete`."""
+        self.require(WorkspaceAction.DELETE)
+        logger.info("deleting a workspace", extra={"workspace": self.name, "user": self._user})
+        await self.services.workspace_deletion.delete(self.name, self._user)
+
     async def remove_member(self, user: str) -> None:
         """Remove a user from all projects, and revoke the links that they created."""
         self.require(WorkspaceAction.MANAGE)

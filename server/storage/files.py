@@ -385,7 +385,13 @@ class Files:
             self.sync_folder(path.parent)
 
     def folders(self, path: Path) -> list[str]:
-        return sorted(entry.name for entry in path.iterdir() if entry.is_dir()) if path.exists() else []
+        return sorted(self.iterate_folders(path))
+
+    def iterate_folders(self, path: Path) -> Iterator[str]:
+        """The names of the folders in a folder, in any order. They are not all in memory at once."""
+        if path.exists():
+            with os.scandir(path) as entries:
+                yield from (entry.name for entry in entries if entry.is_dir())
 
     def sync_file(self, path: Path) -> None:
         """Sync a file that SQLite or another process has written, if it exists."""

@@ -15,7 +15,7 @@ import logging
 import os
 import shutil
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, TypeVar
 
@@ -53,6 +53,7 @@ T = TypeVar("T")
 
 State = Literal["receiving", "working", "ready", "failed"]
 EXPIRY_SECONDS = 24 * 3600
+EXPIRY_CHECK_SECONDS = 600.0
 #: Required disk space as a multiple of the file size: the file, the imported database, its copy as data.db, and a
 #: reserve.
 SPACE_FACTOR = 4
@@ -106,6 +107,7 @@ class ImportService:
         self._imports: dict[str, Import] = {}
         self._locks: dict[str, asyncio.Lock] = {}
         self._tasks: dict[str, asyncio.Task[None]] = {}
+        self._cleanups: set[asyncio.Task[None]] = set()
         self._slots = SharedSlots(CONCURRENCY, 1)
         #: A client waits for the answer to a CSV file, so these do not queue behind databases, which can take hours.
         self._csv_slots = SharedSlots(CONCURRENCY, 1)
@@ -132,9 +134,23 @@ class ImportService:
             if job.state == "receiving":
                 job.received = min(job.size, self._path(job).stat().st_size if self._path(job).exists() else 0)
 
+    def expire_regularly(self) -> None:
+        """Remove old imports in the background, until `close`."""
+
+        async def expire() -> None:
+            while True:
+                await asyncio.sleep(EXPIRY_CHECK_SECONDS)
+                await self._discard_all(self._is_expired)
+
+        self._in_background(expire())
+
+    def cancel_in_workspace(self, workspace: str) -> None:
+        """Cancel the imports into a workspace and delete their data, in the background."""
+        self._in_background(self._discard_all(lambda job: job.settings.workspace == workspace))
+
     async def close(self) -> None:
         """Stop running imports. They can be resumed after the next start."""
-        tasks = list(self._tasks.values())
+        tasks = [*self._tasks.values(), *self._cleanups]
         self._tasks = {}
         for task in tasks:
             task.cancel()
@@ -155,16 +171,13 @@ class ImportService:
     async def begin(self, settings: ProjectSettings, size: int, user: str) -> Import:
         """Start an import. Raises AlreadyExists, Rejected (invalid name), TooLarge, RateLimited and Unavailable (no
         disk space)."""
+        self._catalog.workspaces.require_not_deleting(settings.workspace)
         name = new_record(settings, user, None).name
         if name is not None and self._catalog.projects.by_name(settings.workspace, name) is not None:
             raise AlreadyExists("project", name)
         if size > self._limits.file:
             raise TooLarge("the file", size, self._limits.file)
-        for old in list(self._imports.values()):
-            if time.time() - old.created / 1000 > EXPIRY_SECONDS and old.id not in self._tasks:
-                self._imports.pop(old.id)
-                self._locks.pop(old.id, None)
-                self._workers.reads.submit(self._files.remove_folder, self._folder / old.id)
+        await self._discard_all(self._is_expired)
         if sum(each.user == user and each.unfinished for each in self._imports.values()) >= self._limits.imports:
             raise RateLimited("unfinished imports", 60.0)
         new = Import(new_project_id(settings.workspace), settings, user, size, time.time_ns() // 1_000_000)
@@ -208,8 +221,25 @@ class ImportService:
 
     async def cancel(self, name: str, user: str) -> None:
         """Cancel an import and delete its data. A project that was already created remains."""
-        job = self.find(name, user)
-        task = self._tasks.pop(name, None)
+        await self._discard(self.find(name, user))
+
+    def _is_expired(self, job: Import) -> bool:
+        return time.time() - job.created / 1000 > EXPIRY_SECONDS and job.id not in self._tasks
+
+    def _in_background(self, work: Coroutine[Any, Any, None]) -> None:
+        task = asyncio.create_task(work)
+        self._cleanups.add(task)
+        task.add_done_callback(self._cleanups.discard)
+
+    async def _discard_all(self, is_selected: Callable[[Import], bool]) -> None:
+        for job in [job for job in self._imports.values() if is_selected(job)]:
+            try:
+                await self._discard(job)
+            except Unavailable as problem:
+                logger.warning("import %s keeps its files until the next start: %s", job.id, problem)
+
+    async def _discard(self, job: Import) -> None:
+        task = self._tasks.pop(job.id, None)
         if task is not None:
             task.cancel()
             await asyncio.gather(task, return_exceptions=True)

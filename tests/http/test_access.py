@@ -50,10 +50,10 @@ CALLERS = {
 #: Most of these are one user, so that the role decides, and not who began a transaction or an import.
 TOKENS = {
     "owner of another workspace": Identity("ann", {"other": "owner"}),
-    "member of the workspace": Identity("ann", {"default": "member"}),
-    "reader": Identity("ann", {"default": "reader"}),
-    "editor": Identity("ann", {"default": "editor"}),
-    "owner": Identity("ann", {"default": "owner"}),
+    "member of the workspace": Identity("ann", {"default": "member", "unused": "member"}),
+    "reader": Identity("ann", {"default": "reader", "unused": "reader"}),
+    "editor": Identity("ann", {"default": "editor", "unused": "editor"}),
+    "owner": Identity("ann", {"default": "owner", "unused": "owner"}),
     "member who reads": Identity("mia"),
     "member who owns": Identity("max"),
     "another user": Identity("bob", admin=True),
@@ -137,6 +137,7 @@ TABLE = [
     Case("401  401  401  403  403  403  403  403  ok   403  403  403  403  ok", f"GET {W}"),
     Case("401  401  401  403  403  403  403  403  ok   403  403  403  403  ok", f"PATCH {W}", {"retention_days": 9000}),
     Case("401  401  401  403  403  403  403  403  ok   403  403  403  403  ok", f"DELETE {W}/members/{{member}}"),
+    Case("401  401  401  403  403  403  403  403  ok   403  403  403  403  ok", "DELETE /v1/workspaces/unused"),
 
     #     none bad  pub  othr crea read part edit own  mrea mown lrea ledi adm
     Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"GET {P}/contract"),

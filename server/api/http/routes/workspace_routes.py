@@ -75,6 +75,16 @@ async def update_workspace(call: WorkspaceCall, body: WorkspaceUpdate) -> Worksp
     return await get_workspace(call)
 
 
+@routes.delete(WORKSPACE, WorkspaceAction.DELETE)
+async def delete_workspace(call: WorkspaceCall) -> None:
+    """Delete a workspace with its projects, members, links, imports, webhooks and settings.
+
+    The deletion continues if you disconnect. If it takes more than 20 seconds, the answer is `unavailable`; repeat the
+    request to wait longer. No project can be created in the workspace until it is gone.
+    """
+    await call.workspace.delete()
+
+
 @routes.delete(WORKSPACE + MEMBER, WorkspaceAction.MANAGE)
 async def remove_workspace_member(call: WorkspaceCall) -> None:
     """Remove a user from all projects of a workspace, and revoke the links that they created.
