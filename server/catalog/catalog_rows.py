@@ -80,7 +80,7 @@ class CatalogRows:
         commits = self._own.feed.commits_after(self._version)
         self._version = self._own.version
         changes = [change for commit in commits or () for change in decode_commit(commit.json).changes]
-        self.unapplied = [*self.unapplied, *changes] if self._own.readers.lagging() else []
+        self.unapplied = [] if self._own.is_data_current else [*self.unapplied, *changes]
         if commits is None:
             self._report(None)
         for change in changes:

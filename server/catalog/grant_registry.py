@@ -59,18 +59,22 @@ class GrantRegistry:
 
     async def remove_member(self, member: MemberRecord, by: str) -> None:
         """Remove a member, and revoke the links that they created, whose secrets they may still know."""
+        await self._catch_up(by)
         links = [link for link in await self.links(member.project) if link.by == member.user]
         removals = [Operation("d", "link", (link.project, link.id), {}) for link in links]
         await self._write(by, Operation("d", "member", (member.project, member.id), {}), *removals)
 
     async def remove_from_workspace(self, workspace: str, user: str, by: str) -> None:
         """Like `remove_member`, for all projects of a workspace. If this is interrupted, call it again."""
-        while True:
-            found = await self._rows.read(lambda db: select(db, GRANTS_IN_WORKSPACE, (user, workspace, REMOVALS)))
-            # Also without rows, because only a write reports a full disk, which may hide some.
+        await self._catch_up(by)
+        while found := await self._rows.read(lambda db: select(db, GRANTS_IN_WORKSPACE, (user, workspace, REMOVALS))):
             await self._write(by, *[Operation("d", row["kind"], (row["project"], row["id"]), {}) for row in found])
-            if len(found) < REMOVALS:
-                return
+            await self._catch_up(by)
+
+    async def _catch_up(self, by: str) -> None:
+        """Make queries see the grants that a full disk has kept out of data.db. Raises DiskFull."""
+        if self._rows.unapplied:
+            await self._write(by)  # its dry run needs the current rows
 
     async def add_link(self, link: LinkRecord) -> None:
         await self._write(link.by, row_operation("link", KEY, link))

@@ -79,11 +79,18 @@ class ProjectIndex:
 
     def with_name(self, workspace: str, name: str) -> ProjectRecord | None:
         """The project that occupies a name, even while it is being created or deleted."""
-        return next(iter(self._find("workspace=? AND fold=?", workspace, folded(name))), None)
+        fold = folded(name)
+        found = self._candidates("workspace=? AND fold=?", workspace, fold)
+        return next(
+            (each for each in found if each.workspace == workspace and each.name and folded(each.name) == fold), None
+        )
 
     def by_request(self, workspace: str, by: str, request: str) -> ProjectRecord | None:
         """Find the project that a request created, or is creating."""
-        return next(iter(self._find("workspace=? AND by=? AND request=?", workspace, by, request)), None)
+        found = self._candidates("workspace=? AND by=? AND request=?", workspace, by, request)
+        return next(
+            (each for each in found if (each.workspace, each.by, each.request) == (workspace, by, request)), None
+        )
 
     def was_deleted(self, project: str) -> bool:
         """Whether this catalog has deleted a project, as opposed to not knowing it yet. Ids are never reused."""
@@ -91,7 +98,7 @@ class ProjectIndex:
 
     def unfinished(self) -> list[ProjectRecord]:
         """Projects that are being created or deleted."""
-        return self._find("state IN ('creating', 'deleting')")
+        return [each for each in self._candidates("state IN ('creating', 'deleting')") if each.state != "ready"]
 
     def scan(self, *, workspace: str | None = None, contract: str | None = None) -> Iterator[ProjectRecord]:
         """All projects in any state, or those of a workspace or a contract. They are read in pages, so you can await
@@ -103,7 +110,10 @@ class ProjectIndex:
         after: tuple[Any, ...] = (0, "") if workspace is not None else ("",)
         sql = f"SELECT * FROM project WHERE {where}({order}) > ({', '.join('?' * len(after))}) ORDER BY {order} LIMIT ?"
         while rows := self._rows.select(sql, *values, *after, SCAN_ROWS):
-            yield from (to_record(row, ProjectRecord) for row in rows)
+            for row in rows:
+                record = self.get_any(row["id"]) if self._rows.unapplied else to_record(row, ProjectRecord)
+                if record is not None:
+                    yield record
             after = tuple([rows[-1][column] for column in order.split(", ")])
 
     async def count(self, workspace: str) -> int:
@@ -116,9 +126,11 @@ class ProjectIndex:
         after = None if request.after is None else _decode_cursor(request.after, request.order)
         return await self._rows.read(lambda connection: _read_page(connection, selection, request, after))
 
-    def _find(self, condition: str, *parameters: str) -> list[ProjectRecord]:
-        found = self._rows.select(f"SELECT id FROM project WHERE {condition}", *parameters)
-        return [record for row in found if (record := self.get_any(row["id"])) is not None]
+    def _candidates(self, condition: str, *parameters: str) -> list[ProjectRecord]:
+        """The projects that meet a condition in data.db, and those whose changes a full disk has kept out of it."""
+        ids = [row["id"] for row in self._rows.select(f"SELECT id FROM project WHERE {condition}", *parameters)]
+        ids += [change.key[0] for change in self._rows.unapplied if change.table == "project"]
+        return [record for id in dict.fromkeys(ids) if (record := self.get_any(id)) is not None]
 
 
 def _read_page(

@@ -218,6 +218,11 @@ class WritePipeline:
         """Whether data.db is missing logged changes because the disk is full."""
         return self._files.lagging
 
+    @property
+    def is_data_current(self) -> bool:
+        """Whether data.db has all logged changes. Unlike `lagging`, this also reports those that readers can miss."""
+        return self._files.database.position.seq >= self._log.position.seq
+
     def update_data(self) -> None:
         """Apply all logged entries to data.db. Raises DiskFull."""
         try:

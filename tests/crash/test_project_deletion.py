@@ -171,6 +171,30 @@ def test_a_deletion_on_a_full_disk_is_atomic(before: Path, tmp_path: Path, once:
     assert step > 12, f"only {step} steps"
 
 
+def test_a_member_who_is_removed_on_a_full_disk_loses_access(before: Path, tmp_path: Path) -> None:  # P20
+    """The disk fills up at each step in turn. After some, the removal is in the log but not in the rows."""
+    outcomes = set()
+    steps = Steps(fault="full")
+
+    async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
+        rome = catalog.projects.resolve("Rome")
+        for step in range(1, 100):
+            member = await catalog.grants.put_member(rome, "eve", "editor", None, "ann")
+            steps.count = 0
+            steps.at = step
+            with suppress(ShareliteError):
+                await catalog.grants.remove_member(member, "ann")
+                assert catalog.grants.member(rome.id, member.id) is None
+                outcomes.add(len(await catalog.grants.members(rome.id)))
+            steps.recover()
+            if outcomes == {0, 1}:
+                return
+
+    shutil.copytree(before, tmp_path / "data")
+    run(tmp_path / "data", scenario, FaultyFiles(steps))
+    assert outcomes == {0, 1}
+
+
 @pytest.mark.parametrize("stride", [5, pytest.param(1, marks=pytest.mark.long)])
 def test_a_creation_on_a_full_disk_does_not_block_the_name(before: Path, tmp_path: Path, stride: int) -> None:  # L11
     step = random.randrange(1 - stride, 1)

@@ -36,7 +36,7 @@ SCHEMA = schemathesis.openapi.from_dict(DOCUMENT)
 
 def test_every_route_is_described() -> None:  # W8
     routes = [route for route in all_routes() if isinstance(route, Route)]
-    served = {(r.path, method) for r in routes if r.path.startswith("/v1") for method in (r.methods or set())}
+    served = {(r.path_format, method) for r in routes if r.path.startswith("/v1") for method in (r.methods or set())}
     described = {(path, method.upper()) for path, methods in DOCUMENT["paths"].items() for method in methods}
     missing = {(path, method) for path, method in served - described if method != "HEAD"}
     assert missing == set()

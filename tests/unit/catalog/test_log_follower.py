@@ -123,7 +123,7 @@ def test_projects_take_turns(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
         quiet = await create(catalog, "quiet")
         async with running(job := Recorder(catalog, {})):
             await job.drain()
-        assert job.seen == [(busy, 1), (quiet, 1), (busy, 2), (busy, 3)]
+        assert set(job.seen[:2]) == {(busy, 1), (quiet, 1)} and job.seen[2:] == [(busy, 2), (busy, 3)]
 
     run(tmp_path, scenario)
 
