@@ -14,6 +14,7 @@ from itertools import chain
 from typing import Literal, get_args
 
 from msgspec import Struct
+from msgspec.structs import force_setattr
 from starlette.requests import HTTPConnection
 
 from ..common.names import is_project_id, is_workspace_name
@@ -57,6 +58,8 @@ class Identity(Struct, frozen=True):
     link: tuple[str, str] | None = None
 
     def __post_init__(self) -> None:
+        if self.name is not None:  # it goes into every commit of the user, whichever authentication gave it
+            force_setattr(self, "name", display_name(self.name))
         if self.link is None and self.user.startswith(VISITOR_PREFIX):
             raise ValueError(f"user: the prefix {VISITOR_PREFIX!r} is reserved for links")
         for workspace, role in self.workspaces.items():

@@ -25,7 +25,7 @@ from msgspec import Struct
 from starlette.requests import HTTPConnection
 
 from ..common.errors import ShareliteError, TokenTooLarge, Unauthenticated
-from .auth import LEEWAY_SECONDS, Identity, Role, WorkspaceRole, display_name, is_valid_user
+from .auth import LEEWAY_SECONDS, Identity, Role, WorkspaceRole, is_valid_user
 
 logger = logging.getLogger(__name__)
 MAX_TOKEN_LENGTH = 8 * 1024
@@ -231,7 +231,7 @@ def _identity(claims: Mapping[str, Any], provider: Provider | None) -> Identity:
         raise ValueError("sub")
     name = claims.get("name")
     identity = Identity(
-        user, name=display_name(name) if isinstance(name, str) else None, expires=msgspec.convert(claims["exp"], float)
+        user, name=name if isinstance(name, str) else None, expires=msgspec.convert(claims["exp"], float)
     )
     if provider is None:
         return _with_grants(identity, claims)

@@ -87,6 +87,7 @@ def commit_from_json(raw: dict[str, Any], cursor: str | None = None) -> Commit:
         version=raw["v"],
         at=raw["at"],
         by=raw["by"],
+        by_name=raw.get("by_name"),
         kind=raw["kind"],
         changes=tuple([_change(change) for change in raw["changes"]]),
         id=MutationId(*raw["id"]) if "id" in raw else None,

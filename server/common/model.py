@@ -197,6 +197,8 @@ class Mutation(Struct, frozen=True):
     #: The client no longer waits for answers up to this counter (`firstIncomplete - 1` in RIFL, Raft dissertation
     #: section 6.3).
     acked: int = 0
+    #: The display name of the user. It comes from their identity, never from the push.
+    user_name: str | None = None
 
 
 class Rejection(Struct, frozen=True):
@@ -311,6 +313,8 @@ class Commit(Struct, frozen=True):
     base: Base | None = None
     restored: int | None = None
     source: MergeSource | None = None
+    #: The display name that `by` had at the time, if any.
+    by_name: str | None = None
     #: Set on commits read from a feed: resume after this commit with `sharelite.feed(url, after=...)`.
     cursor: str | None = None
 

@@ -254,7 +254,17 @@ def _is_merge(mutation: Mutation) -> bool:
 def _build_commit(version: int, at: int, mutation: Mutation, result: ExecutionResult) -> Commit:
     body = mutation.body
     kind: CommitKind = "edit" if isinstance(body, Edit) else "call" if isinstance(body, FunctionCall) else "sql"
-    commit = Commit(version, at, mutation.user, kind, result.changes, mutation.id, mutation.tag, result.skipped)
+    commit = Commit(
+        version,
+        at,
+        mutation.user,
+        kind,
+        result.changes,
+        mutation.id,
+        mutation.tag,
+        result.skipped,
+        by_name=mutation.user_name,
+    )
     if isinstance(body, PreparedChanges) and body.restored is not None:
         return msgspec.structs.replace(commit, kind="rollback", restored=body.restored)
     if isinstance(body, PreparedChanges) and body.source is not None:

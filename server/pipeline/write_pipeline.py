@@ -238,7 +238,9 @@ class WritePipeline:
         except apsw.FullError:
             raise DiskFull from None
 
-    def change_schema(self, change: SchemaChange, by: str, *, first: Sequence[object] = ()) -> BatchResult:
+    def change_schema(
+        self, change: SchemaChange, by: str, *, first: Sequence[object] = (), by_name: str | None = None
+    ) -> BatchResult:
         """Commit a new contract together with its schema steps.
 
         `first` are row changes in the same commit: the singletons of a new project.
@@ -248,7 +250,7 @@ class WritePipeline:
         commit = Commit(
             self._log.position.version + 1, at, by, "schema", tuple(first),  # type: ignore[arg-type]
             contract=change.document, contract_hash=change.contract.hash, steps=change.steps, names=change.names,
-            contract_number=change.contract.number,
+            contract_number=change.contract.number, by_name=by_name,
         )  # fmt: skip
         prepared = self._executor.prepare_entry(at, (commit,), change.contract)
         self._commit(prepared)

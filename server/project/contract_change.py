@@ -56,6 +56,7 @@ async def upgrade_contract(
     lose_data: bool,
     dry_run: bool = False,
     versions: Sequence[tuple[str, Schema]] = (),
+    by_name: str | None = None,
 ) -> UpgradeReport:
     """Upgrade to `target`: a contract, or a statement that derives it from the current one. `versions`: see
     `Project.upgrade`. Raises Rejected or Unavailable."""
@@ -93,7 +94,9 @@ async def upgrade_contract(
             raise Rejected("destructive", f"this upgrade loses data: {'; '.join(report.losses)}", report.lost)
         project.reserve_memory_for(contract)
         await check_triggers(workers.queries, project.id, contract)
-        result = await project.run_exclusive(partial(pipeline.change_schema, change, by, first=upgrade.changes))
+        result = await project.run_exclusive(
+            partial(pipeline.change_schema, change, by, first=upgrade.changes, by_name=by_name)
+        )
         project.contract = contract
         project.announce(result)
         return structs.replace(report, version=project.version)

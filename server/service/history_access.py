@@ -102,6 +102,7 @@ class HistoryAccess:
         self._access = access
         self._texts = access.services.texts
         self._user = access.identity.user
+        self._name = access.identity.name
 
     async def named_versions(self) -> list[NamedVersion]:
         async with self._access.hold(ProjectAction.READ_HISTORY) as project:
@@ -139,7 +140,14 @@ class HistoryAccess:
         body_hash = _body_hash("rollback", to, partial, tag)
         async with self._access.hold(ProjectAction.ROLL_BACK) as project:
             done = await project.history.rollback(
-                to, self._user, id=id, tag=tag, body_hash=body_hash, skip_invalid=partial, dry_run=dry_run
+                to,
+                self._user,
+                by_name=self._name,
+                id=id,
+                tag=tag,
+                body_hash=body_hash,
+                skip_invalid=partial,
+                dry_run=dry_run,
             )
             result = _commit_result(done, _column_types(project))
         if done.outcome.kind == "committed":
@@ -160,7 +168,15 @@ class HistoryAccess:
             for each in (project, source):
                 await self._texts.flush(each)
             done = await project_merge.merge(
-                project, source, self._user, id=id, tag=tag, body_hash=body_hash, prefer=prefer, dry_run=dry_run
+                project,
+                source,
+                self._user,
+                by_name=self._name,
+                id=id,
+                tag=tag,
+                body_hash=body_hash,
+                prefer=prefer,
+                dry_run=dry_run,
             )
             types = _column_types(project)
         if done.outcome.kind == "committed":

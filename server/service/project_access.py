@@ -161,7 +161,7 @@ class ProjectAccess:
 
     async def import_csv(self, content: bytes, options: CsvOptions) -> CsvImported:
         self.require(ProjectAction.WRITE)
-        return await self.services.imports.import_csv(self.id, content, options, self.identity.user)
+        return await self.services.imports.import_csv(self.id, content, options, self.identity.user, self.identity.name)
 
     async def search(self, query: SearchQuery) -> Hits:
         async with self.hold(ProjectAction.QUERY) as project:

@@ -40,7 +40,7 @@ class SqlAccess:
             access.require(sql_action(request))
             return await leader.run(request)
         async with access.hold(sql_action(request)) as project:
-            return await project_sql.run(project, request, access.identity.user)
+            return await project_sql.run(project, request, access.identity.user, access.identity.name)
 
     async def read_lines(self, request: SqlRequest, stack: AsyncExitStack) -> AsyncGenerator[bytes]:
         """Stream the rows of reads as NDJSON. The project stays open until `stack` is closed."""
@@ -64,8 +64,9 @@ class SqlAccess:
             read = await project_sql.read_results(project, statements)
             if read is not None:
                 return read
+            identity = self._access.identity
             outcome = await project.mutate(
-                Mutation(self._access.identity.user, Sql(statements, answered=True), tag=tag)
+                Mutation(identity.user, Sql(statements, answered=True), tag=tag, user_name=identity.name)
             )
         if outcome.rejection is not None:
             raise StatementRejected(outcome)
@@ -77,7 +78,7 @@ class SqlAccess:
         mode = _allowed_mode(access, mode)
         async with access.hold(ProjectAction.QUERY) as project:  # the transaction keeps the project open afterwards
             return await self._transactions.begin(
-                project, access.identity.user, mode, partial(_may_continue, access), client
+                project, access.identity.user, access.identity.name, mode, partial(_may_continue, access), client
             )
 
     def transaction(self, name: str) -> InteractiveTransaction:
@@ -182,7 +183,7 @@ class SqlSession:
             project = await access.keep_open(ProjectAction.QUERY, self._stack)
             await project_sql.wait_for_version(project, version)
             self.transaction = await InteractiveTransaction.begin(
-                project, access.identity.user, mode, partial(_may_continue, access)
+                project, access.identity.user, access.identity.name, mode, partial(_may_continue, access)
             )
         return self.transaction
 

@@ -74,7 +74,7 @@ _decode = msgspec.json.Decoder().decode
 encode_json = msgspec.json.Encoder().encode
 
 
-def decode_push(raw: bytes | str, user: str) -> Mutation:
+def decode_push(raw: bytes | str, user: str, user_name: str | None = None) -> Mutation:
     """Decode a push. Raises BadRequest if the id is invalid, or if a malformed push has no readable id.
 
     Other errors are stored in `rejection`, so that the mutation is recorded and answered as rejected.
@@ -92,7 +92,7 @@ def decode_push(raw: bytes | str, user: str) -> Mutation:
         body = _decode_body(push)
     except Rejected as rejected:
         return Mutation(user, Edit(()), id, push.contract, None, body_hash, rejected.rejection(), acked=acked)
-    return Mutation(user, body, id, push.contract, push.tag, body_hash, size=len(raw), acked=acked)
+    return Mutation(user, body, id, push.contract, push.tag, body_hash, size=len(raw), acked=acked, user_name=user_name)
 
 
 def decode_push_id(raw: str) -> MutationId | None:
@@ -256,6 +256,8 @@ def encode_commit(commit: Commit, types: Types) -> EncodedCommit:
     if commit.id is not None:
         out["id"] = commit.id
     out |= {"at": commit.at, "by": commit.by, "kind": commit.kind}
+    if commit.by_name is not None:
+        out["by_name"] = commit.by_name
     if commit.tag is not None:
         out["tag"] = commit.tag
     if commit.skipped:

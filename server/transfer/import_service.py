@@ -113,12 +113,12 @@ class ImportService:
         self._csv_slots = SharedSlots(CONCURRENCY, 1)
 
     async def import_csv(
-        self, project: str, content: bytes, options: csv_import.CsvOptions, user: str
+        self, project: str, content: bytes, options: csv_import.CsvOptions, user: str, user_name: str | None
     ) -> csv_import.CsvImported:
         """Add the rows of a CSV file to a table. Raises Unavailable, and as `csv_import.import_csv`."""
         slot = self._csv_slots.hold(user, CSV_WAIT_SECONDS, "importing CSV files")
         async with slot, self._catalog.hold(project) as opened:
-            return await csv_import.import_csv(opened, content, options, user, self._limits.mutation)
+            return await csv_import.import_csv(opened, content, options, user, user_name, self._limits.mutation)
 
     def start(self) -> None:
         """Resume imports after a restart, and remove old ones."""

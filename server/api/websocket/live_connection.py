@@ -208,7 +208,7 @@ class LiveConnection:
         # Changes of the rights are sent only to clients in the room. From here on this client is one of them.
         role, edits = feed.admit(project)
         if self._room is None:
-            sender = Sender(identity.user, role, edits)
+            sender = Sender(identity.user, role, edits, identity.name)
             self._room = self._sockets.enter(self, project, sender, rate_limit_key(identity, self._websocket))
         self.session.greet(
             Greeting(
@@ -219,6 +219,7 @@ class LiveConnection:
                 feed=project.feed,
                 presence=self._room.presence,
                 user=identity.user,
+                user_name=identity.name,
                 role=role,
                 expires=expires,
                 snapshot=Raw(msgspec.json.encode(snapshot)),

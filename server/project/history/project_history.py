@@ -315,6 +315,7 @@ class History:
         to: int | str,
         by: str,
         *,
+        by_name: str | None = None,
         id: MutationId | None = None,
         tag: str | None = None,
         body_hash: bytes = b"",
@@ -328,7 +329,7 @@ class History:
         """
         if not self._project.is_leader:
             raise NotLeading
-        make_mutation = partial(Mutation, by, id=id, tag=tag, body_hash=body_hash)
+        make_mutation = partial(Mutation, by, id=id, tag=tag, body_hash=body_hash, user_name=by_name)
         if not dry_run and (outcome := await self.original_outcome(make_mutation(PreparedChanges(0)))) is not None:
             return await self._repeated_result(to, outcome)
         return await self._roll_back_to(await self.resolve_version(to), make_mutation, skip_invalid, dry_run)

@@ -50,6 +50,7 @@ async def merge(
     other: Project,
     by: str,
     *,
+    by_name: str | None = None,
     id: MutationId | None = None,
     tag: str | None = None,
     body_hash: bytes = b"",
@@ -60,7 +61,7 @@ async def merge(
     Raises Rejected, StatementRejected, NotProcessed."""
     if not project.is_leader:
         raise NotLeading
-    make_mutation = partial(Mutation, by, id=id, tag=tag, body_hash=body_hash)
+    make_mutation = partial(Mutation, by, id=id, tag=tag, body_hash=body_hash, user_name=by_name)
     if (
         not dry_run
         and (outcome := await project.history.original_outcome(make_mutation(PreparedChanges(0)))) is not None

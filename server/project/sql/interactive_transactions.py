@@ -50,9 +50,10 @@ class InteractiveTransaction:
     After it has ended, `ended` holds the reason, and every further statement raises it.
     """
 
-    def __init__(self, project: Project, user: str, mode: Mode, is_allowed: IsAllowed) -> None:
+    def __init__(self, project: Project, user: str, user_name: str | None, mode: Mode, is_allowed: IsAllowed) -> None:
         self.id = secrets.token_hex(16)
         self.user = user
+        self._user_name = user_name
         self.project = project.id
         self.ended: ShareliteError | None = None
         self._project = project
@@ -78,10 +79,12 @@ class InteractiveTransaction:
         self._set_timeout()
 
     @classmethod
-    async def begin(cls, project: Project, user: str, mode: Mode, is_allowed: IsAllowed) -> InteractiveTransaction:
+    async def begin(
+        cls, project: Project, user: str, user_name: str | None, mode: Mode, is_allowed: IsAllowed
+    ) -> InteractiveTransaction:
         """Begin a transaction. Mode `immediate` leases the pipeline now, and can raise Unavailable. Cancelling the
         caller ends the transaction."""
-        transaction = cls(project, user, mode, is_allowed)
+        transaction = cls(project, user, user_name, mode, is_allowed)
         if mode == "immediate":
             try:
                 await transaction._begin_writing()
@@ -313,7 +316,8 @@ class InteractiveTransaction:
                 return Outcome("no_op", self.version)
             return await self._project.mutate(Mutation(self.user, Sql(()), id, None, tag, body_hash(self.id)))
         prepared = await self._dry_run(IsolatedDryRun.finish)
-        return await self._project.commit_transaction(Mutation(self.user, prepared, id, None, tag, body_hash(self.id)))
+        mutation = Mutation(self.user, prepared, id, None, tag, body_hash(self.id), user_name=self._user_name)
+        return await self._project.commit_transaction(mutation)
 
     async def _end(self, why: ShareliteError) -> None:
         """End the transaction: discard its changes and release the reader and the pipeline. Later calls raise `why`."""
@@ -375,7 +379,7 @@ class InteractiveTransactions:
         self._ended: deque[str] = deque()
 
     async def begin(
-        self, project: Project, user: str, mode: Mode, is_allowed: IsAllowed, client: str | None
+        self, project: Project, user: str, user_name: str | None, mode: Mode, is_allowed: IsAllowed, client: str | None
     ) -> InteractiveTransaction:
         """Begin a transaction. `client`: whose limit it counts towards; None if it belongs to a websocket on another
         node. Raises RateLimited if too many are open."""
@@ -383,7 +387,7 @@ class InteractiveTransactions:
         counted = [client for id, client in self._clients.items() if self._open[id].ended is None]
         if client is not None and (counted.count(client) >= MAX_PER_CLIENT or len(counted) >= MAX_OPEN):
             raise RateLimited("open transactions", 2.0)
-        transaction = await InteractiveTransaction.begin(project, user, mode, is_allowed)
+        transaction = await InteractiveTransaction.begin(project, user, user_name, mode, is_allowed)
         self._open[transaction.id] = transaction
         if client is not None:
             self._clients[transaction.id] = client

@@ -57,11 +57,11 @@ class ResponseEnd(NamedTuple):
     json: bytes
 
 
-async def run(project: Project, request: SqlRequest, user: str) -> bytes:
+async def run(project: Project, request: SqlRequest, user: str, user_name: str | None = None) -> bytes:
     """Run a request and return the response body. Raises StatementRejected and all errors of reads and mutations."""
     check(request)
     if request.has_ddl:
-        return await _run_ddl(project, request, user)
+        return await _run_ddl(project, request, user, user_name)
     if request.reads and request.id is None:
         await wait_for_consistency(project, request)
         return await _read_in_process(project, request, reads.read, None)
@@ -70,8 +70,8 @@ async def run(project: Project, request: SqlRequest, user: str) -> bytes:
     if request.at is not None:
         raise BadRequest("at: writes use the current version; read an earlier one in a separate request")
     if request.atomic:
-        return await _run_atomically(project, request, user)
-    return await _run_separately(project, request, user)
+        return await _run_atomically(project, request, user, user_name)
+    return await _run_separately(project, request, user, user_name)
 
 
 def check(request: SqlRequest) -> None:
@@ -86,7 +86,7 @@ def check(request: SqlRequest) -> None:
             )
 
 
-async def _run_ddl(project: Project, request: SqlRequest, user: str) -> bytes:
+async def _run_ddl(project: Project, request: SqlRequest, user: str, user_name: str | None) -> bytes:
     """Run statements that change tables, each as its own schema commit."""
     if request.id is not None or not all(kind(each.sql) in ("schema", "empty") for each in request.statements):
         raise BadRequest("statements that change tables need a separate request without an id")
@@ -97,7 +97,7 @@ async def _run_ddl(project: Project, request: SqlRequest, user: str) -> bytes:
         try:
             if kind(statement.sql) == "schema":
                 # DROP asks for values to be deleted; REBUILD must fail instead.
-                await project.redefine(statement.sql, user, not is_rebuild(statement.sql))
+                await project.redefine(statement.sql, user, not is_rebuild(statement.sql), user_name)
             results.append(sql_responses.result(Result((), (), [], 0, None, time.perf_counter() - start)))
         except Rejected as rejected:
             if request.atomic:
@@ -255,10 +255,18 @@ def _on_read_done(done: asyncio.Future[ResponseEnd], progressed: asyncio.Event) 
     progressed.set()
 
 
-async def _run_atomically(project: Project, request: SqlRequest, user: str) -> bytes:
+async def _run_atomically(project: Project, request: SqlRequest, user: str, user_name: str | None) -> bytes:
     body = Sql(request.statements, answered=True)
     mutation = Mutation(
-        user, body, request.id, None, request.tag, request.body_hash, size=request.size, acked=request.acked
+        user,
+        body,
+        request.id,
+        None,
+        request.tag,
+        request.body_hash,
+        size=request.size,
+        acked=request.acked,
+        user_name=user_name,
     )
     outcome = await project.mutate(mutation)
     if outcome.rejection is not None:
@@ -274,7 +282,7 @@ async def encode_results(results: Sequence[Result]) -> list[bytes]:
     return [sql_responses.result(result) for result in results]
 
 
-async def _run_separately(project: Project, request: SqlRequest, user: str) -> bytes:
+async def _run_separately(project: Project, request: SqlRequest, user: str, user_name: str | None) -> bytes:
     """Run each statement separately. An error in one does not stop the others."""
     encoded_results: list[bytes] = []
     version = project.version
@@ -305,7 +313,9 @@ async def _run_separately(project: Project, request: SqlRequest, user: str) -> b
                 except Rejected as rejected:
                     rejected.message += f" (the first {number * SETS_PER_MUTATION:,} parameter sets are committed)"
                     raise
-                mutation = Mutation(user, Sql((piece,), answered=True), tag=request.tag, size=request.size)
+                mutation = Mutation(
+                    user, Sql((piece,), answered=True), tag=request.tag, size=request.size, user_name=user_name
+                )
                 try:
                     outcome = await project.mutate(mutation)
                 except NotProcessed as problem:

@@ -30,6 +30,7 @@ class CommitSummary(Struct, frozen=True, omit_defaults=True):
     at: int
     by: str
     kind: str
+    by_name: str | None = None
     tag: str | None = None
     restored: int | None = None
     source: MergeSource | None = None

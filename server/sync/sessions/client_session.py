@@ -48,6 +48,7 @@ class ClientSession:
         self.state: State = "greeting"
         self.client = ""
         self.user = ""
+        self.user_name: str | None = None
         self.role = ""
         #: What the user may edit despite the role `reader`.
         self.edits: tuple[str, ...] = ()
@@ -95,7 +96,7 @@ class ClientSession:
         self.goodbye(NotTextFrame("messages are JSON text, not binary"))
 
     def _receive_push(self, text: str, now: float) -> Action | None:
-        mutation = decode_push(text, self.user) if self.sender.can_edit else None
+        mutation = decode_push(text, self.user, self.user_name) if self.sender.can_edit else None
         id = decode_push_id(text) if mutation is None else mutation.id
         if id is None:
             raise BadRequest("a push over the websocket needs an id")
@@ -168,6 +169,7 @@ class ClientSession:
         if self.state in ("closing", "closed"):
             return
         self.user = greeting.user
+        self.user_name = greeting.user_name
         self.role = greeting.role
         self.edits = greeting.edits
         self._expires = greeting.expires
@@ -206,6 +208,7 @@ class ClientSession:
                 },
                 client=self.client,
                 user=self.user,
+                name=self.user_name,
                 role=self.role,
                 edits=self.edits,
                 snapshot=greeting.snapshot,
@@ -220,7 +223,7 @@ class ClientSession:
     @property
     def sender(self) -> session_messages.Sender:
         """How other clients see this one."""
-        return session_messages.Sender(self.user, self.role, self.edits)
+        return session_messages.Sender(self.user, self.role, self.edits, self.user_name)
 
     @property
     def requested_cursor(self) -> tuple[int, str | None]:

@@ -74,6 +74,8 @@ class Sender(Struct, frozen=True, omit_defaults=True):
     role: str
     #: What the user may edit despite the role `reader`.
     edits: tuple[str, ...] = ()
+    #: The display name.
+    name: str | None = None
 
     @property
     def can_edit(self) -> bool:
@@ -92,6 +94,7 @@ class Welcome(Struct, frozen=True):
     limits: dict[str, int]
     client: str
     user: str
+    name: str | None
     role: str
     edits: tuple[str, ...] = ()
     type: str = "welcome"

@@ -46,14 +46,16 @@ class CsvImported(Struct, frozen=True):
     version: int
 
 
-async def import_csv(project: Project, content: bytes, options: CsvOptions, user: str, max_bytes: int) -> CsvImported:
+async def import_csv(
+    project: Project, content: bytes, options: CsvOptions, user: str, user_name: str | None, max_bytes: int
+) -> CsvImported:
     """`max_bytes`: of the mutation. Raises Rejected with the lines of the errors, FileRejected and TooLarge."""
     process = transfer_worker.transfer_process(Path(tempfile.gettempdir()))
     try:
         rows, push = await _convert(process, project, content, options, max_bytes)
         if not rows:
             return CsvImported(0, project.version)
-        outcome = await project.mutate(await asyncio.to_thread(_mutation, push, content, options, user))
+        outcome = await project.mutate(await asyncio.to_thread(_mutation, push, content, options, user, user_name))
         if (rejection := outcome.rejection) is not None:
             lines = await process.ask("locate", rejection.errors)
             raise Rejected(rejection.code, "\n  ".join([rejection.message, *lines]))
@@ -66,9 +68,9 @@ async def import_csv(project: Project, content: bytes, options: CsvOptions, user
         await asyncio.to_thread(process.close)
 
 
-def _mutation(push: bytes, content: bytes, options: CsvOptions, user: str) -> Mutation:
+def _mutation(push: bytes, content: bytes, options: CsvOptions, user: str, user_name: str | None) -> Mutation:
     """A retry is recognized by its file, because each conversion generates other keys."""
-    mutation = decode_push(push, user)
+    mutation = decode_push(push, user, user_name)
     if options.id is None:
         return mutation
     body_hash = hashlib.sha256(msgspec.json.encode(options) + content).digest()[:16]

@@ -88,7 +88,8 @@ async def push_mutation(call: ProjectCall, body: JsonBody[Push]) -> Annotated[Re
 
     With an id it can safely be repeated. This also works for mutations that are too large for a websocket message.
     """
-    outcome = await call.project.mutate(await body.decode(partial(decode_push, user=call.identity.user)))
+    decode = partial(decode_push, user=call.identity.user, user_name=call.identity.name)
+    outcome = await call.project.mutate(await body.decode(decode))
     if (rejection := outcome.rejection) is not None:
         return error_responses.plain(rejection.code, rejection.message, rejection.errors, version=outcome.version)
     return json_response(PushResult(outcome.version, outcome.kind == "committed", outcome.skipped))
