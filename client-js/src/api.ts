@@ -27,6 +27,8 @@ export interface ChangeInfo {
   tag?: Tag;
   /** User and version of the commit, if it is confirmed. */
   by?: string;
+  /** The display name of `by`, if they have one. */
+  byName?: string;
   version?: number;
   /** Paths of the changed properties, rows or lists at or below the subscribed path. */
   paths: string[];
@@ -88,6 +90,8 @@ export interface Status {
   error?: { code: string; message: string };
   client: string;
   user?: string;
+  /** The user's display name, once the store has connected. */
+  name?: string;
   role?: 'reader' | 'editor' | 'owner';
   /** Paths that a reader may write nevertheless. `canWrite` checks a path. */
   edits?: readonly string[];
@@ -152,8 +156,9 @@ export interface Conflict {
   theirs: Tree | undefined;
   /** The draft's value; undefined if the draft deletes the row. */
   mine: Tree | undefined;
-  /** The user who wrote `theirs`, if known. */
+  /** The user who wrote `theirs`, if known, and their display name. */
   by?: string;
+  byName?: string;
 }
 
 /**
@@ -368,6 +373,8 @@ export interface UndoOptions {
 /** The sender of a presence state or signal, as authenticated by the server. Clients cannot forge it. */
 export interface Sender {
   user?: string;
+  /** The display name in their token, if it has one. Unlike `user`, it need not be unique. */
+  name?: string;
   role: NonNullable<Status['role']>;
   /** Paths that a reader may write nevertheless. */
   edits?: readonly string[];
@@ -479,8 +486,9 @@ export interface OpenOptions {
    */
   url?: string | readonly string[];
   /**
-   * Project id, or `name:My project`. A project with this name is created from `contract` if there is none and the user
-   * may do so.
+   * Project id, or `name:acme/Plan` for the project named `Plan` in the workspace `acme` (`name:Plan`: in `default`). A
+   * project with this name is created from `contract` if there is none and the user may do so. With a link, or because
+   * a project is public, you can open it only by its id.
    */
   project: string;
   /**
@@ -488,7 +496,7 @@ export interface OpenOptions {
    * has this document opens without asking the server for a newer one.
    */
   contract?: string | Record<string, unknown>;
-  /** JWT or API key. A function is called again for each connection. */
+  /** JWT, API key or the token of a link. A function is called again for each connection. */
   token?: string | (() => string | Promise<string>);
   /**
    * Keeps the project and the user's edits on this device. Next time, the store opens from there, also without a network,

@@ -19,6 +19,7 @@ export type * from './history/history-api.js';
 export { createHistory } from './history/history.js';
 export { showPastVersion } from './history/past-version.js';
 export type * from './projects/projects-api.js';
+export { linkUrl, readLink } from './projects/link-urls.js';
 export { createProjects } from './projects/projects.js';
 export type * from './search/search-api.js';
 export { createSearch } from './search/search.js';

@@ -114,7 +114,10 @@ def test_fastapi_serves_its_own_routes_and_sharelite(tmp_path: Path) -> None:  #
             connection.request("POST", "/login", "user=ada&password=lovelace")
             cookie = str(connection.getresponse().headers["set-cookie"]).partition(";")[0]
         assert server.request("GET", "/me", headers={"cookie": cookie}) == (200, "ada")
-        assert server.request("GET", "/v1/projects", headers={"cookie": cookie}) == (200, {"projects": []})
+        assert server.request("GET", "/v1/projects", headers={"cookie": cookie}) == (
+            200,
+            {"projects": [], "next": None},
+        )
 
 
 def test_scripts_use_tokens_beside_cookies(tmp_path: Path) -> None:  # P15

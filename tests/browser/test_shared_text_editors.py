@@ -20,7 +20,7 @@ BODY = '<textarea></textarea><div id="tiptap"></div><div id="prosemirror" style=
 
 @pytest.fixture(scope="module")
 def script() -> str:
-    command = ["node", "test/browser/bundle-text-page.js"]
+    command = ["node", "test/browser/bundle-page.js", "text-page.js"]
     return subprocess.run(command, cwd=ROOT / "client-js", check=True, stdout=subprocess.PIPE, encoding="utf-8").stdout
 
 

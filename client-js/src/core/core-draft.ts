@@ -28,14 +28,19 @@ export interface UnappliedEdit extends Failure {
   base: Row;
 }
 
+/** The user of a commit and their display name, as far as they are known. */
+interface Author {
+  by?: string | undefined;
+  byName?: string | undefined;
+}
+
 /** A property that both the draft and another user have changed. Without a column: a row that the draft deletes. */
-export interface CoreConflict {
+export interface CoreConflict extends Author {
   table: string;
   key: Key;
   column?: string;
   theirs: Cell;
   mine: Cell;
-  by: string | undefined;
 }
 
 /** Used instead of a column if the row was inserted or deleted, or if it is unknown what changed. */
@@ -50,7 +55,7 @@ export class CoreDraft {
   /** By row, the value below each property when the draft first wrote it, or when the user last resolved a conflict. */
   private readonly bases = new Map<string, Row>();
   /** By row and column (or `ALL`), the other user who has written there since. */
-  private readonly remote = new Map<string, Map<string, string | undefined>>();
+  private readonly remote = new Map<string, Map<string, Author>>();
 
   constructor(readonly id: DraftId) {}
 
@@ -90,11 +95,11 @@ export class CoreDraft {
     this.revision++;
   }
 
-  /** Records a commit of another client. `by` is the user's name. */
-  receive(changes: readonly Change[], by: string | undefined): void {
+  /** Records a commit of another client. */
+  receive(changes: readonly Change[], author: Author): void {
     for (const change of changes)
       if (this.net.intent(change) !== undefined)
-        this.addRemote(change, change[0] === 'u' ? Object.keys(change[3]) : [ALL], by);
+        this.addRemote(change, change[0] === 'u' ? Object.keys(change[3]) : [ALL], author);
   }
 
   /**
@@ -102,7 +107,7 @@ export class CoreDraft {
    * change.
    */
   reloaded(): void {
-    for (const intent of this.net.intents()) this.addRemote(intent, [ALL], undefined);
+    for (const intent of this.net.intents()) this.addRemote(intent, [ALL], {});
   }
 
   /** Removes changes of tables and columns that no longer exist. */
@@ -166,7 +171,7 @@ export class CoreDraft {
       Object.assign(known, pick(base, Object.keys(known)));
       const below = this.net.intent(operation)?.[4] ?? row();
       if (Object.entries(known).some(([column, cell]) => !sameCell(cell, below[column] ?? null)))
-        this.addRemote(operation, [ALL], undefined);
+        this.addRemote(operation, [ALL], {});
     }
     return this.unapplied.length > errors.size;
   }
@@ -225,9 +230,9 @@ export class CoreDraft {
       if (!this.hasRemote(intent!, column)) base[column] = intent![4][column] ?? null;
   }
 
-  private addRemote(operation: Operation, columns: readonly string[], by: string | undefined): void {
-    const known = memo(this.remote, idOf(operation), () => new Map<string, string | undefined>());
-    for (const column of columns) known.set(column, by);
+  private addRemote(operation: Operation, columns: readonly string[], author: Author): void {
+    const known = memo(this.remote, idOf(operation), () => new Map<string, Author>());
+    for (const column of columns) known.set(column, author);
   }
 
   private hasRemote(change: Change, column: string): boolean {
@@ -242,10 +247,10 @@ export class CoreDraft {
     const base = this.bases.get(idOf(intent)) ?? row();
     const differs = (column: string): boolean =>
       this.hasRemote(intent, column) && !sameCell(base[column] ?? null, old[column] ?? null);
-    const conflict = (column: string): Pick<CoreConflict, 'table' | 'key' | 'by'> => ({
+    const conflict = (column: string): Pick<CoreConflict, 'table' | 'key' | keyof Author> => ({
       table,
       key,
-      by: remote.get(column) ?? remote.get(ALL),
+      ...(remote.get(column) ?? remote.get(ALL)),
     });
     if (op === 'd')
       return Object.keys({ ...base, ...old })

@@ -42,6 +42,8 @@ export interface ServerCommit {
   changes: Change[];
   at?: number;
   by?: string;
+  /** The display name of `by`. */
+  by_name?: string;
   id?: MutationId;
   tag?: string;
   /** Rows that no longer existed and were skipped, as the mutation allowed. */

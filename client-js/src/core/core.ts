@@ -96,9 +96,9 @@ export class Core {
    */
   receive(commits: readonly ServerCommit[], answered: readonly MutationId[] = [], own?: Clients): RebaseResult {
     const fresh = this.confirmed.fresh(commits);
-    for (const { id, changes, by } of fresh)
+    for (const { id, changes, by, by_name: byName } of fresh)
       if (own !== undefined && !(id && own.has(id[0])))
-        for (const draft of this.stack.drafts) draft.receive(changes, by);
+        for (const draft of this.stack.drafts) draft.receive(changes, { by, byName });
     const done = [...answered, ...fresh.flatMap((commit) => (commit.id ? [commit.id] : []))];
     const rebased = this.stack.rebase(() => this.confirm(fresh), done);
     for (const commit of fresh) touch(rebased.touched, commit.changes);

@@ -39,6 +39,8 @@ const OTHER_SERVER = {
   errors: [],
 };
 
+const DENIED_CODES = ['forbidden', 'not_found', 'invalid_link'];
+
 /** The server's names for clients without a login. Their copy is open to all users of the browser. */
 const WITHOUT_LOGIN = ['local', 'anonymous'];
 
@@ -100,7 +102,7 @@ export async function userOf(device: OpenOptions['device'], http: Http): Promise
   const user =
     typeof device === 'object'
       ? device.user
-      : (subjectOf(await http.token()) ??
+      : ((await subjectOf(await http.token())) ??
         (await http.request('GET', '/me', (response) => response.json() as Promise<Identity>)).user);
   return !user || WITHOUT_LOGIN.includes(user) ? '' : user;
 }
@@ -226,8 +228,7 @@ export class Device implements RowSource, Journal {
       if (connection === 'closed') this.close();
       if (connection !== 'offline') return;
       // The user may not read the project any more.
-      if (error !== denied && (error?.code === 'forbidden' || error?.code === 'not_found'))
-        this.copy.port.send({ type: 'drop rows' });
+      if (error !== denied && DENIED_CODES.includes(error?.code ?? '')) this.copy.port.send({ type: 'drop rows' });
       denied = error;
       if (pending > 0 && !isPersistenceRequested) void globalThis.navigator?.storage?.persist?.();
       isPersistenceRequested ||= pending > 0;

@@ -38,10 +38,10 @@ export class Recorder {
     this.host = pluginHost(store);
     const { subscriptions, timers } = this.host;
     this.host.onCommits((commits) => {
-      const fresh = commits.slice(-MAX_ROWS).map(({ v, by = '', tag, kind, changes }) => ({
+      const fresh = commits.slice(-MAX_ROWS).map(({ v, by = '', by_name, tag, kind, changes }) => ({
         version: v,
         at: timers.now(),
-        by,
+        by: by_name ?? by,
         label: tag ?? kind,
         changes: summary(changes, (change) => this.describe(change)),
       }));

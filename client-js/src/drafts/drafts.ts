@@ -167,14 +167,14 @@ export class Drafts implements DraftOwner {
     return this.core
       .draft(id)
       .conflicts()
-      .map(({ table, key, column, theirs, mine, by }) => {
+      .map(({ table, key, column, theirs, mine, by, byName }) => {
         const at = this.contract.tables.get(table)!;
         const path = cellPath(this.contract, table, key, column);
         const both =
           column === undefined
             ? { theirs: this.host.loaded.read(path), mine: undefined }
             : { theirs: shown(at, column, theirs), mine: shown(at, column, mine) };
-        return { path, ...both, ...defined({ by }) };
+        return { path, ...both, ...defined({ by, byName }) };
       });
   }
 

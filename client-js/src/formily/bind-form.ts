@@ -24,7 +24,7 @@ import { addressOf, pathOf } from './places.js';
 /** The `data` of a formily field. */
 export interface FieldData {
   /** Set if another user has changed the property since the draft did. */
-  conflict?: { theirs: Tree | undefined; mine: Tree | undefined; by?: string };
+  conflict?: { theirs: Tree | undefined; mine: Tree | undefined; by?: string; byName?: string };
   /** Other users whose focus is on this field. */
   editors: { client: string; user?: string }[];
 }

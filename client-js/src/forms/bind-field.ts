@@ -17,12 +17,15 @@ import type {
 import { sameTree } from '../bindings/same.js';
 import { entryAt, writeInto, type WriteValue } from '../bindings/entry.js';
 import { draftSource, peersSource, source, statusSource, type ObservableValue } from '../bindings/source.js';
+import { defined } from '../defined.js';
 import type { Entered } from '../typed.js';
 import { fieldsAt, plainPath, type FieldNode } from './fields.js';
 
 export interface Editor {
   client: string;
   user?: string;
+  /** The user's display name. */
+  name?: string;
 }
 
 export interface FieldState<T = Tree> {
@@ -223,10 +226,9 @@ function editorsIn(
   if (byPath !== undefined) return byPath;
   byPath = new Map<string, Editor[]>();
   byReader.set(field, byPath);
-  for (const [client, { user, state, canEdit }] of peers) {
+  for (const [client, { user, name, state, canEdit }] of peers) {
     const path = canEdit ? field(state) : undefined;
-    if (path !== undefined)
-      byPath.set(path, [...(byPath.get(path) ?? []), user === undefined ? { client } : { client, user }]);
+    if (path !== undefined) byPath.set(path, [...(byPath.get(path) ?? []), { client, ...defined({ user, name }) }]);
   }
   return byPath;
 }

@@ -10,6 +10,8 @@ export interface Commit {
   /** Server time in milliseconds since 1970. */
   at: number;
   by: string;
+  /** The display name that `by` had at the time, if any. */
+  byName?: string;
   kind: 'edit' | 'sql' | 'call' | 'schema' | 'rollback' | 'merge' | 'import';
   tag?: string;
   /** Rollbacks only: the version that was restored. */

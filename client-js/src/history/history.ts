@@ -2,6 +2,7 @@
 import type { Value } from '../api.js';
 import { decodeChange, encodeKey, type WireChange } from '../capture/wire.js';
 import type { Change, Row } from '../core/core-types.js';
+import { defined } from '../defined.js';
 import { type Cell, Real } from '../engine/types.js';
 import { projectsOn } from '../projects/projects.js';
 import { Http, once, withQuery } from '../sync/http.js';
@@ -27,7 +28,7 @@ export function createHistory(options: HistoryOptions, overrides: Partial<Platfo
   return new ServerHistory(options, new Http(options, platform), platform);
 }
 
-type WireCommit = Omit<Commit, 'version'> & { v: number };
+type WireCommit = Omit<Commit, 'version' | 'byName'> & { v: number; by_name?: string };
 
 class ServerHistory implements History {
   private readonly project: () => Promise<string>;
@@ -137,8 +138,8 @@ class ServerHistory implements History {
   }
 }
 
-function commitOf({ v, ...commit }: WireCommit): Commit {
-  return { version: v, ...commit };
+function commitOf({ v, by_name: byName, ...commit }: WireCommit): Commit {
+  return { version: v, ...commit, ...defined({ byName }) };
 }
 
 function pageOf<T>(items: T[], next: number | null): Page<T> {

@@ -17,6 +17,7 @@ import {
 import type { RejectedEdit, Status, Tree } from '../api.js';
 import { errorMessage, type ErrorLike } from '../zh.js';
 import { useRejected, useStatus, useStore } from './hooks.js';
+import { isChinese } from './language.js';
 
 /** Attributes of the outer element, such as `className`, and the language of the texts. */
 export interface EditsProps extends HTMLAttributes<HTMLElement> {
@@ -26,6 +27,10 @@ export interface EditsProps extends HTMLAttributes<HTMLElement> {
 
 const en = {
   connection: { connecting: 'Connecting', online: 'Online', offline: 'Offline', closed: 'Disconnected' },
+  denied: { forbidden: 'No access', not_found: 'No access', invalid_link: 'This link no longer works' } as Record<
+    string,
+    string
+  >,
   saving: 'Saving',
   waiting: (count: number) => (count === 1 ? '1 edit is not sent yet' : `${count} edits are not sent yet`),
   storage: {
@@ -52,6 +57,7 @@ const en = {
 
 const zh: typeof en = {
   connection: { connecting: '连接中', online: '在线', offline: '离线', closed: '已断开' },
+  denied: { forbidden: '无权访问', not_found: '无权访问', invalid_link: '此链接已失效' },
   saving: '正在保存',
   waiting: (count) => `${count} 项修改尚未发送`,
   storage: { device: '已保存在本机', session: '保留至关闭浏览器', memory: '关闭此页面后将丢失' },
@@ -73,7 +79,7 @@ const zh: typeof en = {
 };
 
 function textsFor(language: EditsProps['language']): typeof en {
-  return (language ?? globalThis.document?.documentElement.lang.slice(0, 2)) === 'zh' ? zh : en;
+  return isChinese(language) ? zh : en;
 }
 
 const GOOD = 'var(--sharelite-good, #2e7d32)';
@@ -101,14 +107,20 @@ export function SyncStatus({ language, style, ...attributes }: EditsProps): Reac
   const rejected = groupEdits(useRejected()).length;
   const isSaving = useDelayed(connection === 'online' && pending > 0);
   const isWaiting = pending > 0 && (connection !== 'online' || isSaving);
+  const denied = connection === 'offline' ? texts.denied[error?.code ?? ''] : undefined;
   return h(
     'span',
     { title: error && texts.error(error), ...attributes, style: { ...ROW, display: 'inline-flex', ...style } },
     h('span', {
       'aria-hidden': true,
-      style: { width: '0.6em', height: '0.6em', borderRadius: '50%', background: colorOf(connection, isWaiting) },
+      style: {
+        width: '0.6em',
+        height: '0.6em',
+        borderRadius: '50%',
+        background: denied ? BAD : colorOf(connection, isWaiting),
+      },
     }),
-    h('span', { role: 'status' }, isSaving ? texts.saving : texts.connection[connection]),
+    h('span', { role: 'status' }, denied ?? (isSaving ? texts.saving : texts.connection[connection])),
     isWaiting && h('span', null, `${texts.waiting(pending)} · ${texts.storage[storage]}`),
     h('span', { role: 'status' }, rejected > 0 && texts.rejected(rejected)),
   );

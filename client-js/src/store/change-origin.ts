@@ -48,6 +48,6 @@ function touches(a: ReadonlySet<string> | undefined, b: ReadonlySet<string> | 'r
   return false;
 }
 
-function remote({ v, by, tag }: ServerCommit): Omit<ChangeInfo, 'paths'> {
-  return { origin: 'remote', version: v, ...defined({ by, tag }) };
+function remote({ v, by, by_name: byName, tag }: ServerCommit): Omit<ChangeInfo, 'paths'> {
+  return { origin: 'remote', version: v, ...defined({ by, byName, tag }) };
 }

@@ -66,7 +66,7 @@ export class Reload {
   }
 }
 
-const FINAL = new Set(['unauthenticated', 'forbidden', 'not_found', 'foreign_client']);
+const FINAL = new Set(['unauthenticated', 'forbidden', 'not_found', 'foreign_client', 'invalid_link']);
 
 function statusError(error: Error, otherwise: string): NonNullable<Status['error']> {
   return { code: error instanceof StoreError ? error.code : otherwise, message: error.message };

@@ -10,6 +10,7 @@ import { StoreError, report } from '../errors.js';
 import { NamedTimers } from './named-timers.js';
 import { Backoff } from './backoff.js';
 import { IncomingFeed } from './feed.js';
+import { INVALID_LINK, isLink } from './link-token.js';
 import type { Http } from './http.js';
 import {
   readMessage,
@@ -66,6 +67,7 @@ export class ServerConnection {
   private lastReceived = 0;
   private pongTimeout = PONG_TIMEOUT_MS;
   private tokenWasRejected = false;
+  private usesLink = false;
   /** The user who could edit through this connection. */
   private editor: string | undefined;
   private cleanup: (() => void)[] = [];
@@ -136,6 +138,7 @@ export class ServerConnection {
   private open(token: string | undefined): void {
     const url = `${this.http.servers.base.replace(/^http/, 'ws')}/v1/projects/${encodeURIComponent(this.project)}/live`;
     this.goodbye = undefined;
+    this.usesLink = isLink(token);
     this.transport = this.platform.transport(url, {
       opened: () => this.hello(token),
       received: (text) => this.receive(text),
@@ -254,7 +257,10 @@ export class ServerConnection {
       message: goodbye?.message || 'the connection to the server was lost',
     };
     const unauthenticated = goodbye?.code === 'unauthenticated';
-    if (unauthenticated && this.http.canRenewToken && !this.tokenWasRejected) {
+    if (this.usesLink && (unauthenticated || goodbye?.code === 'not_found')) {
+      // Another link would be another user, so a new token does not help.
+      this.listener.state('offline', { ...INVALID_LINK });
+    } else if (unauthenticated && this.http.canRenewToken && !this.tokenWasRejected) {
       this.tokenWasRejected = true;
       void this.connect();
     } else if (

@@ -4,6 +4,7 @@
 import type { OpenOptions } from '../api.js';
 import { skippedOf } from '../capture/wire.js';
 import { StoreError } from '../errors.js';
+import { explainForLink } from './link-token.js';
 import { readIdentity, readRejection, type Accepted, type Identity } from './server-messages.js';
 import type { Fetch, Platform } from './platform.js';
 import { Servers } from './servers.js';
@@ -82,8 +83,12 @@ export class Http {
 
   private async byName(fullName: string): Promise<string | undefined> {
     const { path, name } = splitName(fullName);
-    const { projects } = await this.json<{ projects: { id: string }[] }>('GET', withQuery(path, { name }));
-    return projects[0]?.id;
+    try {
+      return (await this.json<{ projects: { id: string }[] }>('GET', withQuery(path, { name }))).projects[0]?.id;
+    } catch (error) {
+      if (!(error instanceof StoreError) || !['unauthenticated', 'forbidden'].includes(error.code)) throw error;
+      throw new StoreError(error.code, `${error.message} (looking up the name ${fullName}). ${USE_ID}`);
+    }
   }
 
   private async create(fullName: string, contract: NonNullable<OpenOptions['contract']>): Promise<string> {
@@ -131,7 +136,7 @@ export class Http {
           remaining > 1 && body === null ? FAILOVER_TIMEOUT_MS : undefined,
         );
         if (response.ok) return await read(response);
-        throw await readError(response, `${method} ${url}`);
+        throw explainForLink(await readError(response, `${method} ${url}`), token);
       } catch (error) {
         const failure =
           error instanceof StoreError
@@ -151,9 +156,10 @@ function splitName(fullName: string): { path: string; name: string } {
   return { path: `/workspaces/${pathSegment(workspace)}/projects`, name: fullName.slice(slash + 1) };
 }
 
+const USE_ID = 'Open a public project, or the project of a link, by its id.';
+
 function unknownName(name: string, advice: string): StoreError {
-  const message = `there is no project ${name} among yours; ${advice}. To open a public project or a link, use its id.`;
-  return new StoreError('not_found', message);
+  return new StoreError('not_found', `there is no project ${name} among yours; ${advice}. ${USE_ID}`);
 }
 
 /** Throws StoreError for texts that would change the meaning of a path: `members/..` is the project itself. */

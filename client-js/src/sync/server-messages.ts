@@ -18,7 +18,7 @@ export interface Welcome {
 }
 
 /** The authenticated user and their rights. */
-export type Identity = Pick<Status, 'user' | 'role' | 'edits'>;
+export type Identity = Pick<Status, 'user' | 'name' | 'role' | 'edits'>;
 
 /** The server's limits that the client must respect, in bytes and counts. */
 export interface Limits {
@@ -165,6 +165,7 @@ export function readRejection(json: Json): Rejection {
 export function readIdentity(json: Json): Identity {
   return {
     ...(typeof json.user === 'string' ? { user: json.user } : {}),
+    ...(typeof json.name === 'string' ? { name: json.name } : {}),
     ...(Array.isArray(json.edits) ? { edits: json.edits.map(String) } : {}),
     ...(ROLES.has(json.role) ? { role: json.role as NonNullable<Status['role']> } : {}),
   };

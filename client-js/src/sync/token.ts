@@ -1,5 +1,6 @@
 /** Authentication tokens: how to get one, and when it expires. */
 import type { OpenOptions } from '../api.js';
+import { isLink, userOfLink, withVisitor } from './link-token.js';
 import { within } from './timeouts.js';
 import type { Timers } from './timers.js';
 
@@ -15,13 +16,15 @@ export function expiryOf(token: string | undefined): number | undefined {
   return typeof exp === 'number' ? exp * 1000 : undefined;
 }
 
-/** The user of a JWT; undefined if it names none or is not a JWT. */
-export function subjectOf(token: string | undefined): string | undefined {
+/** The user of a JWT or a link; undefined if only the server can tell. */
+export async function subjectOf(token: string | undefined): Promise<string | undefined> {
+  if (isLink(token)) return userOfLink(token);
   const { sub } = claimsOf(token);
   return typeof sub === 'string' ? sub : undefined;
 }
 
 function claimsOf(token = ''): { exp?: unknown; sub?: unknown } {
+  if (isLink(token)) return {};
   try {
     return JSON.parse(atob(token.split('.')[1]!.replaceAll('-', '+').replaceAll('_', '/'))) as object;
   } catch {
@@ -34,7 +37,9 @@ export function tokenOf(
   timers: Pick<Timers, 'after'>,
 ): () => Promise<string | undefined> {
   return async () =>
-    typeof option === 'function'
-      ? within(TOKEN_TIMEOUT_MS, timers, 'the token function', Promise.resolve(option()))
-      : option;
+    withVisitor(
+      typeof option === 'function'
+        ? await within(TOKEN_TIMEOUT_MS, timers, 'the token function', Promise.resolve(option()))
+        : option,
+    );
 }

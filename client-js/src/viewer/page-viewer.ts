@@ -360,4 +360,12 @@ export class LazyViewer implements Viewer {
   }
 }
 
-const OFFLINE_CODES = new Set(['unreachable', 'unavailable', 'truncated', 'no_ranges', 'unreadable', 'forbidden']);
+const OFFLINE_CODES = new Set([
+  'unreachable',
+  'unavailable',
+  'truncated',
+  'no_ranges',
+  'unreadable',
+  'forbidden',
+  'invalid_link',
+]);

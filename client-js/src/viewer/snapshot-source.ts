@@ -1,5 +1,6 @@
 /** Finds snapshots: on a server, or in a folder on any file host. */
 import { StoreError } from '../errors.js';
+import { explainForLink } from '../sync/link-token.js';
 import { readRejection } from '../sync/server-messages.js';
 import type { Fetch } from '../sync/platform.js';
 import type { Token } from '../sync/http.js';
@@ -38,7 +39,11 @@ export class ServerSource implements SnapshotSource {
       const { url, body } = await this.getJson(`/snapshot?version=${version}&hash=${hash}`);
       return readSnapshot(this.withBaseUrl(body as object), url, this.project).url;
     } catch (error) {
-      throw error instanceof StoreError && error.code === 'gone' ? retiredError(version) : error;
+      if (!(error instanceof StoreError)) throw error;
+      // For a query, `not_found` would mean that its row does not exist.
+      if (error.code === 'not_found')
+        throw new StoreError('forbidden', 'you no longer have access to this project, or it was deleted');
+      throw error.code === 'gone' ? retiredError(version) : error;
     }
   }
 
@@ -66,8 +71,9 @@ export class ServerSource implements SnapshotSource {
    * server answers.
    */
   async rights(): Promise<string> {
-    const { url, init } = await this.prepareRequest('/db');
-    const { body, headers } = await checkedFetch(this.fetch, url, { headers: { ...init.headers, Range: 'bytes=0-0' } });
+    const { url, init, fail } = await this.prepareRequest('/db');
+    const range = { headers: { ...init.headers, Range: 'bytes=0-0' } };
+    const { body, headers } = await checkedFetch(this.fetch, url, range).catch(fail);
     // A proxy that ignores Range would send the whole file.
     await body?.cancel();
     const rights = headers.get('sharelite-rights');
@@ -86,14 +92,22 @@ export class ServerSource implements SnapshotSource {
   }
 
   private async getJson(path: string): Promise<{ url: string; body: unknown }> {
-    const { url, init } = await this.prepareRequest(path);
-    return { url, body: await json(this.fetch, url, init) };
+    const { url, init, fail } = await this.prepareRequest(path);
+    return { url, body: await json(this.fetch, url, init).catch(fail) };
   }
 
-  private async prepareRequest(path: string): Promise<{ url: string; init: { headers?: Record<string, string> } }> {
+  private async prepareRequest(
+    path: string,
+  ): Promise<{ url: string; init: { headers?: Record<string, string> }; fail(error: StoreError): never }> {
     const token = await this.token();
     const url = `${this.base}/v1/projects/${encodeURIComponent(this.project)}${path}`;
-    return { url, init: token === undefined ? {} : { headers: { Authorization: `Bearer ${token}` } } };
+    return {
+      url,
+      init: token === undefined ? {} : { headers: { Authorization: `Bearer ${token}` } },
+      fail(error) {
+        throw explainForLink(error, token);
+      },
+    };
   }
 }
 

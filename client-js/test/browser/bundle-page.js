@@ -1,4 +1,4 @@
-/** Prints text-page.js as one script. */
+/** Prints a page of this folder, such as text-page.js, as one script. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'vite';
@@ -16,7 +16,7 @@ const [{ output }] = await build({
   build: {
     write: false,
     minify: false,
-    lib: { entry: here('text-page.js'), formats: ['es'] },
+    lib: { entry: here(process.argv[2]), formats: ['es'] },
     rolldownOptions: { output: { codeSplitting: false } },
   },
 });

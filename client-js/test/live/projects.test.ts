@@ -1,8 +1,12 @@
 /** Projects, members and links on a real server with a login. */
 import { randomUUID } from 'node:crypto';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import WebSocket from 'ws';
+import type { OpenOptions, Store } from '../../src/api.js';
 import { createHistory } from '../../src/history/history.js';
 import { createProjects, type Projects } from '../../src/projects/index.js';
+import { openStoreOn } from '../../src/store/open-store.js';
+import type { Socket } from '../../src/sync/transport.js';
 import { ServerProcess } from '../fuzz/server-process.js';
 
 const server = new ServerProcess().withLogin();
@@ -23,6 +27,16 @@ const IN_ACME = { workspaces: { acme: 'member' } };
 const as = (user: string, claims = {}): Projects =>
   createProjects({ url: server.url, token: () => server.token(user, claims) });
 
+const SOON = { timeout: 30_000 };
+
+async function open(options: OpenOptions): Promise<Store> {
+  const socket = (url: string): Socket => new WebSocket(url) as unknown as Socket;
+  const store = await openStoreOn({ url: server.url, ...options }, { socket });
+  onTestFinished(() => store.close());
+  await expect.poll(() => store.status.connection, SOON).toBe('online');
+  return store;
+}
+
 describe('projects', () => {
   it('are created in the personal workspace, changed and deleted', async () => {
     const ada = as('ada', { name: 'Ada' });
@@ -36,7 +50,7 @@ describe('projects', () => {
     await expect(ada.get(id)).rejects.toMatchObject({ code: 'not_found' });
   });
 
-  it('are created once if a call is repeated with its id', async () => {
+  it('are created once if a call is repeated with its id (S24)', async () => {
     const id = randomUUID();
     const first = await as('bob').create({ id });
     expect((await as('bob').create({ id })).id).toBe(first.id);
@@ -83,6 +97,56 @@ describe('projects', () => {
     const visitor = createProjects({ url: server.url, token });
     expect((await visitor.get(id)).role).toBe('reader');
     await links.revoke(link.id);
-    await expect(visitor.get(id)).rejects.toMatchObject({ code: 'unauthenticated' });
+    await expect(visitor.get(id)).rejects.toMatchObject({ code: 'invalid_link' });
+  });
+});
+
+describe('a name', () => {
+  it('opens or creates a project in its workspace (S23)', async () => {
+    const token = server.token('ivy', { workspaces: { north: 'member', south: 'member' } });
+    const north = await open({ token, project: 'name:north/Größe & 50%', contract: NOTES });
+    const south = await open({ token, project: 'name:south/Größe & 50%', contract: NOTES });
+    expect(south.project).not.toBe(north.project);
+    expect((await open({ token, project: 'name:north/größe & 50%' })).project).toBe(north.project);
+  });
+
+  it('opens nothing for strangers and visitors, who are told to use the id (S23)', async () => {
+    const jan = as('jan', IN_ACME);
+    const { id } = await jan.create({ workspace: 'acme', name: 'Map', contract: NOTES, public: true });
+    const link = await jan.links(id).create({ role: 'reader' });
+    const colleague = server.token('kim', IN_ACME);
+    for (const login of [{}, { token: link.token }, { token: server.token('stranger') }, { token: colleague }]) {
+      await expect(open({ ...login, project: 'name:acme/Map', contract: NOTES })).rejects.toThrow('by its id');
+      expect((await open({ ...login, project: id })).status.role).toBe('reader');
+    }
+  });
+});
+
+describe('a display name', () => {
+  it('comes with changes, conflicts, presence and the history', async () => {
+    const token = server.token('lea', { name: 'Lea Wu' });
+    const { id: project } = await as('lea').create({ contract: NOTES });
+    const link = await as('lea').links(project).create({ role: 'editor' });
+    const [lea, visitor] = await Promise.all([open({ token, project }), open({ token: link.token, project })]);
+    await visitor.transact((t) => t.insert('note', { id: 'n' })).confirmed;
+    const draft = visitor.draft();
+    draft.set('note/n/text', 'mine');
+    const names: unknown[] = [];
+    visitor.subscribe('note', (_, { byName }) => names.push(byName));
+    await expect.poll(() => lea.get('note/n'), SOON).toBeDefined();
+    lea.transact((t) => {
+      t.set('note/n/text', 'theirs');
+      t.insert('note', { id: 'o' });
+    });
+    lea.presence.set({ name: 'Forged' });
+
+    await expect.poll(() => [...visitor.presence.peers.values()], SOON).toMatchObject([{ name: 'Lea Wu' }]);
+    await expect.poll(() => draft.conflicts, SOON).toMatchObject([{ by: 'lea', byName: 'Lea Wu' }]);
+    expect([names, lea.status.name]).toEqual([['Lea Wu'], 'Lea Wu']);
+    const { items } = await createHistory({ url: server.url, token, project }).commits({ limit: 2 });
+    expect(items.map(({ by, byName }) => [by, byName])).toEqual([
+      ['lea', 'Lea Wu'],
+      [visitor.status.user, undefined],
+    ]);
   });
 });

@@ -67,6 +67,15 @@ describe('SyncStatus', () => {
     expect(page.textContent).toBe('离线2 项修改尚未发送 · 关闭此页面后将丢失1 项修改未被接受');
   });
 
+  it('says that access has ended, and that edits are still waiting (S22)', async () => {
+    await render(h(SyncStatus));
+    server.paused = true;
+    await act(async () => void store.set(X, 5));
+    await act(() => server.goodbye('not_found', 'there is no such project'));
+    await act(waitForIdle);
+    expect(page.textContent).toBe('No access1 edit is not sent yet · lost if you close this page');
+  });
+
   it('does not flicker: it shows that edits are being saved only after a second', async () => {
     await render(h(SyncStatus, { language: 'en' }));
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });

@@ -45,7 +45,7 @@ function Failed({ failure }: { failure: unknown }): ReactElement {
 }
 
 /** Errors that a token may solve. */
-const SIGN_IN_CODES: ReadonlySet<string> = new Set(['unauthenticated', 'forbidden', 'not_found']);
+const SIGN_IN_CODES: ReadonlySet<string> = new Set(['unauthenticated', 'invalid_link', 'forbidden', 'not_found']);
 
 function SignIn(): ReactElement {
   const words = useWords();

@@ -115,7 +115,7 @@ function colorOf(client: string): string {
  * of presence states is not guaranteed, so it is checked.
  */
 function parsePeers(peers: Presence['peers']): Person[] {
-  return [...peers].flatMap(([client, { user, state, canEdit }]) => {
+  return [...peers].flatMap(([client, { user, name: verifiedName, state, canEdit }]) => {
     if (!canEdit || state === null || typeof state !== 'object' || Array.isArray(state) || state instanceof Uint8Array)
       return [];
     const { name, color, at, selected, editing, id } = state as Record<string, Tree>;
@@ -126,7 +126,8 @@ function parsePeers(peers: Presence['peers']): Person[] {
     return [
       {
         client,
-        name: typeof name === 'string' && name ? name.slice(0, 40) : (user ?? wordsCell.get().someone),
+        name:
+          verifiedName ?? (typeof name === 'string' && name ? name.slice(0, 40) : (user ?? wordsCell.get().someone)),
         color: typeof color === 'string' && /^#[0-9a-f]{6}$/.test(color) ? color : colorOf(client),
         at: place,
         selected: typeof selected === 'string' ? selected : undefined,

@@ -57,7 +57,7 @@ export function Versions(): ReactElement {
                 <small>
                   {[
                     line.namedVersion || k === 0 ? formatTime(line.at, words) : '',
-                    formatUser(line.by, words),
+                    line.byName ?? formatUser(line.by, words),
                     line.restored === undefined ? words.changedThings(line.rows) : words.wentBackTo(line.restored),
                   ]
                     .filter(Boolean)

@@ -9,6 +9,7 @@ export interface Line {
   before: number;
   at: number;
   by: string;
+  byName?: string | undefined;
   rows: number;
   /** For a rollback: the restored version. */
   restored?: number | undefined;
@@ -23,7 +24,7 @@ export function linesOf(
   namedVersions: readonly NamedVersion[],
 ): Line[] {
   const lines: Line[] = [];
-  for (const { version, at, by, restored, rows } of commits) {
+  for (const { version, at, by, byName, restored, rows } of commits) {
     const namedVersion = namedVersions.find((one) => one.version === version);
     const last = lines.at(-1);
     const before = Math.max(1, version - 1); // there is nothing before the first version
@@ -38,7 +39,7 @@ export function linesOf(
     ) {
       last.before = before;
       last.rows += count;
-    } else lines.push({ version, before, at, by, rows: count, restored, namedVersion });
+    } else lines.push({ version, before, at, by, byName, rows: count, restored, namedVersion });
   }
   return lines;
 }
