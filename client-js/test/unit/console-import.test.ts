@@ -23,7 +23,7 @@ function server(size: number, isDown: (request: number) => boolean): Send {
 }
 
 async function runImport(file: Blob, send: Send, signal = new AbortController().signal): Promise<{ state: string }> {
-  return importFile(file, 'plan', send, () => undefined, signal);
+  return importFile(file, { name: 'plan' }, send, () => undefined, signal);
 }
 
 it.each([
