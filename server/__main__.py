@@ -25,6 +25,7 @@ COMMANDS = {
     "demo": "Start the demo: a map editor with 25,000 cities.",
     "contract": "Check contracts, push them to a server and upgrade its projects.",
     "projects": "List, create, fork, rename and delete projects.",
+    "webhooks": "List, add, test and remove the webhooks of a workspace.",
     "history": "Show the history of a project, name versions, roll back, merge.",
     "sql": "Run SQL on a project, interactively or from a script.",
     "import": "Import a SQLite file as a project, or rows from CSV, JSON and GeoJSON.",

@@ -46,7 +46,7 @@ from .cluster.raft_port import RaftPort
 from .common.errors import ShareliteError, Unavailable
 from .common.metrics import Metrics
 from .common.model import Commit, Result, Statement
-from .config import LOOPBACK_HOSTS, BackupPolicy, Limits, Settings, SnapshotPolicy
+from .config import LOOPBACK_HOSTS, BackupPolicy, Limits, Settings, SnapshotPolicy, WebhookPolicy
 from .project.sql.isolated_validation import validate_in_query_processes
 from .project.sql.queries import QueryProcesses
 from .project.workers import Workers
@@ -70,6 +70,7 @@ from .storage.snapshots.snapshot_store import SnapshotStores
 from .sync.mutations.server_functions import DEFAULT_TIMEOUT_SECONDS, ServerFunction
 from .transfer.export_service import ExportService
 from .transfer.import_service import ImportService
+from .webhooks.webhook_service import WebhookService
 
 if TYPE_CHECKING:
     from .sync.mutations.server_functions import Function
@@ -100,6 +101,7 @@ def create_app(
     cluster: InCluster | None = None,
     backup: str | None = None,
     backup_policy: BackupPolicy | None = None,
+    webhooks: WebhookPolicy | None = None,
 ) -> Sharelite:
     """Create a server on a data directory. Raises KeysInvalid.
 
@@ -114,6 +116,7 @@ def create_app(
         cluster       the configuration of a cluster node
         snapshots     when snapshots are published, and how long they are kept
         backup        a folder or S3 bucket for backups; `backup_policy`: when they run and how long they are kept
+        webhooks      the private networks that webhooks may reach, and their timing and limits
 
     Without `keys` and `authenticate` every client has owner access, so the server accepts only requests for the names
     of the loopback address.
@@ -132,6 +135,7 @@ def create_app(
         snapshots=snapshots or SnapshotPolicy(),
         backup=backup,
         backup_policy=backup_policy or BackupPolicy(),
+        webhooks=webhooks or WebhookPolicy(),
     )
     return Sharelite(settings, authenticate, cluster)
 
@@ -286,9 +290,10 @@ class Sharelite(Starlette):
         exports = ExportService(files, data)
         texts = TextCompaction(catalog)
         backup = None if settings.backup is None else self._backup(settings.backup, node)
+        webhooks = stack.enter_context(closing(WebhookService(catalog, settings.webhooks)))
         authorizer = Authorizer(self._authenticate, catalog, settings.personal_workspaces)
         services = Services(
-            catalog, authorizer, self.metrics, signer, node, imports, exports, texts, backup, settings.limits
+            catalog, authorizer, self.metrics, signer, node, imports, exports, texts, backup, webhooks, settings.limits
         )
         sockets = WebSockets(services, settings)
         backend = Backend(services, sockets, settings)
@@ -303,6 +308,7 @@ class Sharelite(Starlette):
         imports.expire_regularly()
         jobs: list[LogFollower] = [SnapshotMaintenance(catalog, settings.snapshots, workers.reads), texts]
         jobs.append(HistoryEraser(catalog))
+        jobs += webhooks.jobs
         if backup is not None:
             jobs.append(backup.scheduler)
         jobs.append(services.workspace_deletion)

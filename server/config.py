@@ -117,6 +117,23 @@ class BackupPolicy(Struct, frozen=True):
     sweep_seconds: float = 90_000.0
 
 
+class WebhookPolicy(Struct, frozen=True):
+    """Where webhooks may send their events, when they send them, and how much is kept for them."""
+
+    #: Networks that receivers may be in besides the public internet, such as `10.1.0.0/16` or `127.0.0.1`.
+    networks: tuple[str, ...] = ()
+    per_workspace: int = 10
+    #: Send `project.changed` after this long without a commit, or when a commit has waited for `max_lag_seconds`.
+    quiet_seconds: float = 2.0
+    max_lag_seconds: float = 10.0
+    #: Time for one request, from resolving the host to the status of the response.
+    timeout_seconds: float = 10.0
+    #: The pause before a retry doubles from a second up to this.
+    max_backoff_seconds: float = 600.0
+    #: Events that wait for one webhook. Beyond this, the oldest are dropped.
+    max_pending: int = 10_000
+
+
 class Settings(Struct, frozen=True):
     """Settings of one server.
 
@@ -134,6 +151,7 @@ class Settings(Struct, frozen=True):
     #: Where backups go (`storage/object_store.py`). None: no backups.
     backup: str | None = None
     backup_policy: BackupPolicy = BackupPolicy()
+    webhooks: WebhookPolicy = WebhookPolicy()
     #: Sent to clients at shutdown, so that they do not all reconnect at once.
     retry_after: float = 2.0
 

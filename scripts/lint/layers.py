@@ -25,7 +25,7 @@ SERVER_LAYERS: Layers = (
     ("api",),
     ("service",),
     ("replication",),
-    ("transfer", "backup"),
+    ("transfer", "backup", "webhooks"),
     ("catalog",),
     ("project", "access"),
     ("pipeline",),

@@ -16,6 +16,7 @@ from ..common.names import DEFAULT_WORKSPACE
 MAX_META_BYTES = 16 * 1024
 ROLE = {"enum": ["reader", "editor", "owner"], "type": "string"}
 PROJECT_REFERENCE = {"type": "string", "x-sql": {"references": "project", "onDelete": "cascade"}}
+CURSOR = {"epoch": {"type": "string"}, "version": {"type": "integer"}, "saved": {"type": "integer"}}
 CONTRACT: dict[str, Any] = {
     "$schema": "https://json-schema.org/draft/2020-12/schema",
     "title": "catalog",
@@ -137,6 +138,59 @@ CONTRACT: dict[str, Any] = {
                     "by": {"type": "string"},
                     "expires": {"type": "integer"},
                 },
+            },
+        },
+        "webhook": {
+            "type": "array",
+            "x-sql": {"index": ["workspace"]},
+            "items": {
+                "type": "object",
+                "required": ["id", "workspace", "url", "secret", "events", "created", "by", "dropped"],
+                "properties": {
+                    "id": {"type": "string"},
+                    "workspace": {"type": "string", "x-sql": {"references": "workspace", "onDelete": "cascade"}},
+                    "url": {"type": "string"},
+                    "secret": {"type": "string"},
+                    "events": {"type": "string"},
+                    "created": {"type": "integer"},
+                    "by": {"type": "string"},
+                    "last_success": {"type": "integer"},
+                    "last_failure": {"type": "integer"},
+                    "problem": {"type": "string"},
+                    "dropped": {"type": "integer"},
+                },
+            },
+        },
+        "webhook_event": {
+            "type": "array",
+            "x-sql": {"key": ["webhook", "id"], "index": [["webhook", "number"], ["webhook", "project", "number"]]},
+            "items": {
+                "type": "object",
+                "required": ["webhook", "id", "number", "project", "body"],
+                "properties": {
+                    "webhook": {"type": "string", "x-sql": {"references": "webhook", "onDelete": "cascade"}},
+                    "id": {"type": "string"},
+                    "number": {"type": "integer"},
+                    "project": {"type": "string"},
+                    "body": {"type": "string"},
+                },
+            },
+        },
+        "webhook_catalog_cursor": {
+            "type": "array",
+            "items": {
+                "type": "object",
+                "required": ["id", *CURSOR],
+                "properties": {"id": {"type": "string"}, **CURSOR},
+            },
+        },
+        "webhook_project_cursor": {
+            "type": "array",
+            "x-sql": {"key": "project"},
+            "items": {
+                "type": "object",
+                "required": ["project", *CURSOR],
+                "properties": {"project": PROJECT_REFERENCE, **CURSOR},
             },
         },
     },

@@ -11,26 +11,22 @@ import logging
 import time
 from abc import ABC, abstractmethod
 from collections import OrderedDict
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable
 from contextvars import Context
 from dataclasses import dataclass
 from functools import partial
 from math import inf
-from typing import NamedTuple
 
 import apsw
 from msgspec import Struct
 
-from ..common.errors import NotFound, ShareliteError
-from ..common.model import EncodedCommit
+from ..common.errors import ShareliteError
 from .catalog import Catalog
 
 logger = logging.getLogger(__name__)
 
 #: The pause after a failed run. It doubles with each further failure.
 FIRST_BACKOFF_SECONDS = 1.0
-#: Commits that a CommitFollower handles before other projects get their turn.
-PAGE_COMMITS = 100
 
 
 class Schedule(Struct, frozen=True):
@@ -74,8 +70,15 @@ class LogFollower(ABC):
     the opening of the project. The catalog's own project counts too. Projects that are due take turns.
     """
 
-    def __init__(self, name: str, catalog: Catalog, schedule: Schedule) -> None:
-        """`name` is used in log messages."""
+    #: What the job runs for, in log messages.
+    subject = "project"
+
+    def __init__(
+        self, name: str, catalog: Catalog, schedule: Schedule, on_change: list[Callable[[str], None]] | None = None
+    ) -> None:
+        """`name` is used in log messages. A job for something else than projects passes the listeners that are called
+        with the id of one that has changed."""
+        self._on_change = catalog.on_change if on_change is None else on_change
         self._name = name
         self._catalog = catalog
         self._schedule = schedule
@@ -92,7 +95,7 @@ class LogFollower(ABC):
     # What a job defines
 
     @abstractmethod
-    async def run(self, project: str) -> float | None:
+    async def run(self, project: str, /) -> float | None:
         """Do the work for a project, or a share of it. Returns the seconds until it must run again, or None to wait
         for the next change. After an exception, it is retried with backoff."""
 
@@ -115,13 +118,13 @@ class LogFollower(ABC):
     # How a job is used
 
     def start(self) -> None:
-        self._catalog.on_change.append(self.wake)
+        self._on_change.append(self.wake)
         self._catalog.on_role.append(self._set_role)
         self._set_role(self._catalog.is_leader)
 
     async def close(self) -> None:
         """Cancel all work and wait until it has ended."""
-        self._catalog.on_change.remove(self.wake)
+        self._on_change.remove(self.wake)
         self._catalog.on_role.remove(self._set_role)
         self._deactivate()
         if tasks := [*self._maintenance, *(task for task, _ in self._running.values())]:
@@ -249,45 +252,8 @@ class LogFollower(ABC):
             seconds = self._schedule.backoff(self._shared_failures)
             self._pause = asyncio.get_running_loop().call_later(seconds, self._end_pause)
         trace = None if isinstance(problem, ShareliteError | apsw.Error) else problem
-        logger.warning("project %s: %s failed, retrying: %s", project, self._name, problem, exc_info=trace)
+        logger.warning("%s %s: %s failed, retrying: %s", self.subject, project, self._name, problem, exc_info=trace)
 
     def _end_pause(self) -> None:
         self._pause = None
         self._start_ready()
-
-
-class LogCursor(NamedTuple):
-    """The last commit that a job has handled. The epoch changes when the project is restored."""
-
-    epoch: str = ""
-    version: int = 0
-
-
-class CommitFollower(LogFollower):
-    """A job that gets every commit of every project in order, at least once. After a restore, it starts over. It
-    misses commits that are dropped before it has handled them."""
-
-    @abstractmethod
-    async def load_cursor(self, project: str) -> LogCursor:
-        """The cursor that `handle` stored last, or `LogCursor()`."""
-
-    @abstractmethod
-    async def handle(self, project: str, commits: Sequence[EncodedCommit], cursor: LogCursor) -> None:
-        """Handle the next commits, then store `cursor` where the next leader finds it."""
-
-    async def run(self, project: str) -> float | None:
-        try:
-            self._catalog.projects.get(project)
-        except NotFound:  # deleted, not created yet, or the catalog itself
-            return None
-        cursor = await self.load_cursor(project)
-        is_closed = self._catalog.opened(project) is None
-        if is_closed and (await self._catalog.summary(project)).version == cursor.version:
-            return None
-        async with self._catalog.hold(project) as opened:
-            after = cursor.version if cursor.epoch == opened.epoch else 0
-            commits = await opened.commits(max(after, opened.history.dropped_version), PAGE_COMMITS)
-        if not commits:
-            return None
-        await self.handle(project, commits, LogCursor(opened.epoch, commits[-1].version))
-        return 0.0 if commits[-1].version < opened.version else None

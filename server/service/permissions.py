@@ -46,6 +46,7 @@ class WorkspaceAction(Enum):
     CREATE = "member", "create, fork and import projects, and give them names"
     MANAGE = "owner", "get and change its settings, and remove users from all its projects"
     DELETE = "owner", "delete it with all its projects"
+    MANAGE_WEBHOOKS = "owner", "list, add, test and remove its webhooks"
 
     def __init__(self, role: Literal["user", "member", "owner", "admin"], description: str) -> None:
         self.role = role

@@ -20,6 +20,7 @@ from ..replication.node import Node
 from ..storage.snapshots.signed_urls import Signer
 from ..transfer.export_service import ExportService
 from ..transfer.import_service import ImportService
+from ..webhooks.webhook_service import WebhookService
 from .authorizer import Authorizer
 
 
@@ -44,6 +45,7 @@ class Services:
         exports: ExportService,
         texts: TextCompaction,
         backup: Backup | None,
+        webhooks: WebhookService,
         limits: Limits,
     ) -> None:
         self.catalog = catalog
@@ -55,6 +57,7 @@ class Services:
         self.exports = exports
         self.texts = texts
         self.backup = backup
+        self.webhooks = webhooks
         self.limits = limits
         self.workspace_deletion = WorkspaceDeletion(catalog, imports.cancel_in_workspace)
         self.transactions = InteractiveTransactions()

@@ -85,6 +85,8 @@ class Case(NamedTuple):
 
 P = "/v1/projects/{project}"
 W = "/v1/workspaces/default"
+#: The server sends nothing to this address.
+WEBHOOK = {"url": "http://localhost/", "events": ["project.deleted"]}
 COPY = {"from": {"project": "{project}"}}
 READ = {"statements": ["SELECT * FROM note"]}
 WRITE = {"statements": ["INSERT INTO note(id) VALUES ('{unique}')"]}
@@ -138,6 +140,10 @@ TABLE = [
     Case("401  401  401  403  403  403  403  403  ok   403  403  403  403  ok", f"PATCH {W}", {"retention_days": 9000}),
     Case("401  401  401  403  403  403  403  403  ok   403  403  403  403  ok", f"DELETE {W}/members/{{member}}"),
     Case("401  401  401  403  403  403  403  403  ok   403  403  403  403  ok", "DELETE /v1/workspaces/unused"),
+    Case("401  401  401  403  403  403  403  403  ok   403  403  403  403  ok", f"GET {W}/webhooks"),
+    Case("401  401  401  403  403  403  403  403  ok   403  403  403  403  ok", f"POST {W}/webhooks", WEBHOOK),
+    Case("401  401  401  403  403  403  403  403  ok   403  403  403  403  ok", f"POST {W}/webhooks/{{webhook}}/test"),
+    Case("401  401  401  403  403  403  403  403  ok   403  403  403  403  ok", f"DELETE {W}/webhooks/{{webhook}}"),
 
     #     none bad  pub  othr crea read part edit own  mrea mown lrea ledi adm
     Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok", f"GET {P}/contract"),
@@ -474,6 +480,13 @@ class Scene:
     @property
     def link(self) -> str:
         return self._begin(f"{self._path}/links", {"role": "reader"}, ADMIN, "id")
+
+    @property
+    def webhook(self) -> str:
+        """The only one, because a workspace can have few."""
+        for former in self.site.admin("GET", f"{W}/webhooks")["webhooks"]:
+            self.site.send(ADMIN, "DELETE", f"{W}/webhooks/{former['id']}").raise_for_status()
+        return str(self.site.admin("POST", f"{W}/webhooks", WEBHOOK)["id"])
 
     @property
     def member(self) -> str:

@@ -10,6 +10,7 @@ import socket
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from ipaddress import IPv4Network, IPv6Network, ip_network
 from pathlib import Path
 
 import click
@@ -21,7 +22,7 @@ from ...cluster.cluster_config import ClusterConfig, is_loopback, read_cluster_c
 from ...cluster.raft_port import Member, RaftPort
 from ...common import logs
 from ...common.errors import DiskError
-from ...config import BackupPolicy, Limits
+from ...config import BackupPolicy, Limits, WebhookPolicy
 from ...platforms import system
 from ...storage.node_identity import NodeIdentity
 from ...storage.object_store import parse_address
@@ -85,6 +86,14 @@ def start_service(context: click.Context, option: click.Parameter, log: Path | N
     "--personal-workspaces",
     is_flag=True,
     help="Give every user with a valid token a workspace of their own, in which they can create projects.",
+)
+@click.option(
+    "--webhook-network",
+    "webhook_networks",
+    metavar="NETWORK",
+    multiple=True,
+    type=ip_network,
+    help="Let the webhooks of all workspaces reach this private address or network, e.g. 10.1.0.0/16; repeatable.",
 )
 @click.option(
     "--cluster",
@@ -158,6 +167,7 @@ def serve(
     origins: tuple[str, ...],
     names: tuple[str, ...],
     personal_workspaces: bool,
+    webhook_networks: tuple[IPv4Network | IPv6Network, ...],
     config: Path | None,
     backup: str | None,
     backup_days: float,
@@ -203,6 +213,7 @@ def serve(
         cluster=cluster,
         backup=backup,
         backup_policy=BackupPolicy(days=backup_days, idle_days=backup_idle_days),
+        webhooks=WebhookPolicy(networks=tuple(map(str, webhook_networks))),
     )
     run(app, host, port, "" if keys else "Authentication is disabled: every client has owner access.")
 

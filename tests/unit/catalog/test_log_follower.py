@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
 
@@ -12,31 +12,39 @@ import pytest
 from sharelite.catalog import log_follower
 from sharelite.catalog.catalog import Catalog
 from sharelite.catalog.catalog_records import ProjectSettings
-from sharelite.catalog.log_follower import CommitFollower, LogCursor, LogFollower, Schedule
+from sharelite.catalog.log_follower import LogFollower, Schedule
 from sharelite.common.errors import Unavailable
-from sharelite.common.model import Edit, EncodedCommit, Mutation
+from sharelite.common.model import Edit, Mutation
 from tests.support.write_pipelines import SCENE, put
 from tests.unit.catalog.test_catalog import run
 
 
-class Recorder(CommitFollower):
-    """Records the versions that it gets, after failing `failures` times for a project."""
+class Recorder(LogFollower):
+    """Records one version in each run, after failing `failures` times for a project."""
 
-    def __init__(self, catalog: Catalog, cursors: dict[str, LogCursor], schedule: Schedule | None = None) -> None:
+    def __init__(self, catalog: Catalog, cursors: dict[str, int], schedule: Schedule | None = None) -> None:
         super().__init__("recording", catalog, schedule or Schedule(max_backoff_seconds=0.001, concurrency=1))
+        self.catalog = catalog
         self.cursors = cursors
         self.seen: list[tuple[str, int]] = []
         self.failures: dict[str, int] = {}
 
-    async def load_cursor(self, project: str) -> LogCursor:
-        return self.cursors.get(project, LogCursor())
+    def wants(self, project: str) -> bool:
+        record = self.catalog.projects.get_any(project)
+        return record is not None and record.state == "ready"
 
-    async def handle(self, project: str, commits: Sequence[EncodedCommit], cursor: LogCursor) -> None:
+    async def run(self, project: str) -> float | None:
+        cursor = self.cursors.get(project, 0)
+        if cursor == (await self.catalog.summary(project)).version:
+            return None
+        async with self.catalog.hold(project) as opened:
+            (next_commit,) = await opened.commits(cursor, 1)
         if self.failures.get(project):
             self.failures[project] -= 1
             raise Unavailable("the receiver is down")
-        self.seen += [(project, commit.version) for commit in commits]
-        self.cursors[project] = cursor
+        self.seen.append((project, next_commit.version))
+        self.cursors[project] = next_commit.version
+        return 0.0 if next_commit.version < opened.version else None
 
 
 @asynccontextmanager
@@ -81,7 +89,7 @@ def test_a_job_gets_every_commit_in_order_despite_failures(tmp_path: Path) -> No
 
 
 def test_a_job_resumes_after_a_restart_and_opens_only_projects_that_are_behind(tmp_path: Path) -> None:
-    cursors: dict[str, LogCursor] = {}
+    cursors: dict[str, int] = {}
 
     async def before(catalog: Catalog) -> str:
         changed = await create(catalog, "changed")
@@ -115,9 +123,7 @@ def test_a_job_runs_only_on_the_leader_and_catches_up_when_elected(tmp_path: Pat
     run(tmp_path, scenario)
 
 
-def test_projects_take_turns(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(log_follower, "PAGE_COMMITS", 1)
-
+def test_projects_take_turns(tmp_path: Path) -> None:
     async def scenario(catalog: Catalog) -> None:
         busy = await create(catalog, "busy", commits=2)
         quiet = await create(catalog, "quiet")

@@ -28,6 +28,7 @@ from . import (
     snapshot_routes,
     sql_routes,
     static_pages,
+    webhook_routes,
     workspace_routes,
 )
 
@@ -35,6 +36,7 @@ MODULES = (
     project_routes,
     sharing_routes,
     workspace_routes,
+    webhook_routes,
     commit_routes,
     sql_routes,
     snapshot_routes,

@@ -1,0 +1,151 @@
+"""Sends one signed request to a receiver that may be hostile (https://www.standardwebhooks.com).
+
+It uses h11 instead of an HTTP client, which would resolve the host again after its addresses were checked.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import hmac
+import socket
+import ssl
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import cache
+
+import certifi
+import h11
+from msgspec import Struct
+
+from ..config import WebhookPolicy
+from .webhook_addresses import NOT_ALLOWED, AllowedAddresses, Receiver
+from .webhook_registry import SECRET_PREFIX, WebhookRecord
+
+#: Bytes that are read to find the status. The body of a response is never read.
+MAX_RESPONSE_BYTES = 64 * 1024
+#: Addresses of one host that are tried.
+MAX_ADDRESSES = 3
+#: Look-ups cannot be cancelled, so they have threads of their own, which start on demand.
+RESOLVER_THREADS = 256
+
+
+class DeliveryResult(Struct, frozen=True):
+    """`status`: of the receiver's response, if there was one. `problem`: null if it has accepted the event."""
+
+    ok: bool
+    status: int | None
+    problem: str | None
+
+
+class AddressNotAllowed(Exception):
+    """Also for a host that does not exist, so that tenants cannot find out the names in the operator's network."""
+
+
+class WebhookSender:
+    """Event loop's thread. Raises ValueError for an invalid network in the policy."""
+
+    def __init__(self, policy: WebhookPolicy) -> None:
+        self.allowed = AllowedAddresses(policy.networks)
+        self._seconds = policy.timeout_seconds
+        self._resolver = ThreadPoolExecutor(RESOLVER_THREADS, "resolve")
+        self._tls_context = cache(_tls_context)
+        #: By host, so that a name server that hangs takes one thread.
+        self._lookups: dict[str, asyncio.Future[list[str]]] = {}
+
+    def close(self) -> None:
+        self._resolver.shutdown(wait=False, cancel_futures=True)
+
+    async def send(self, webhook: WebhookRecord, id: str, body: str) -> DeliveryResult:
+        """Redirects are failures, as the specification recommends."""
+        receiver = Receiver.parse(webhook.url)
+        try:
+            async with asyncio.timeout(self._seconds):
+                status = await self._post(receiver, signature_headers(webhook.secret, id, body), body.encode())
+        except AddressNotAllowed:
+            problem = f"{receiver.host} {NOT_ALLOWED}"
+        except TimeoutError:
+            problem = f"no response within {self._seconds:g} s; respond first, and do slow work afterwards"
+        except ssl.SSLCertVerificationError as error:
+            problem = f"the certificate of {receiver.host} is not trusted: {error.verify_message}"
+        except OSError as error:
+            problem = f"the connection to {receiver.authority} failed ({type(error).__name__})"
+        except h11.RemoteProtocolError:
+            problem = "the receiver sent no valid HTTP response, or its headers are too long"
+        else:
+            if 200 <= status < 300:
+                return DeliveryResult(True, status, None)
+            advice = "redirects are not followed, so use the final URL" if status // 100 == 3 else "expected 200 to 299"
+            return DeliveryResult(False, status, f"the receiver responded with the status {status}; {advice}")
+        return DeliveryResult(False, None, problem)
+
+    async def _post(self, receiver: Receiver, signature: dict[str, str], content: bytes) -> int:
+        """Returns the status of the response."""
+        headers = {
+            "host": receiver.authority,
+            "user-agent": "Sharelite",
+            "content-type": "application/json",
+            "content-length": str(len(content)),
+            "connection": "close",
+            **signature,
+        }
+        http = h11.Connection(h11.CLIENT, MAX_RESPONSE_BYTES)
+        request = h11.Request(method="POST", target=receiver.target, headers=list(headers.items()))
+        reader, writer = await self._connect(receiver)
+        try:
+            writer.write(http.send(request) + http.send(h11.Data(content)) + http.send(h11.EndOfMessage()))
+            received = 0
+            while not isinstance(event := http.next_event(), h11.Response):
+                if event is h11.NEED_DATA and received < MAX_RESPONSE_BYTES:
+                    data = await reader.read(4096)
+                    received += len(data)
+                    http.receive_data(data)
+                    await asyncio.sleep(0)  # buffered data arrives without a pause
+                elif not isinstance(event, h11.InformationalResponse):
+                    raise h11.RemoteProtocolError("no final response")
+            return event.status_code
+        finally:
+            writer.transport.abort()
+
+    async def _connect(self, receiver: Receiver) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        addresses = [address for address in await self._resolve(receiver.host) if address in self.allowed]
+        if not addresses:
+            raise AddressNotAllowed
+        context = await asyncio.to_thread(self._tls_context) if receiver.is_secure else None
+        name = receiver.host if receiver.is_secure else None
+        *others, last = addresses[:MAX_ADDRESSES]
+        for address in others:
+            with suppress(OSError):  # including the timeout
+                async with asyncio.timeout(self._seconds / MAX_ADDRESSES):
+                    return await asyncio.open_connection(address, receiver.port, ssl=context, server_hostname=name)
+        return await asyncio.open_connection(last, receiver.port, ssl=context, server_hostname=name)
+
+    async def _resolve(self, host: str) -> list[str]:
+        if host not in self._lookups:
+            self._lookups[host] = asyncio.get_running_loop().run_in_executor(self._resolver, _addresses_of, host)
+            self._lookups[host].add_done_callback(lambda _: self._lookups.pop(host))
+        return await asyncio.shield(self._lookups[host])
+
+
+def signature_headers(secret: str, id: str, body: str) -> dict[str, str]:
+    timestamp = str(int(time.time()))
+    key = base64.b64decode(secret.removeprefix(SECRET_PREFIX))
+    signature = base64.b64encode(hmac.digest(key, f"{id}.{timestamp}.{body}".encode(), "sha256")).decode()
+    return {"webhook-id": id, "webhook-timestamp": timestamp, "webhook-signature": f"v1,{signature}"}
+
+
+def _addresses_of(host: str) -> list[str]:
+    """Empty if the host is unknown. Blocks."""
+    try:
+        found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+    except (OSError, UnicodeError):
+        return []
+    return list(dict.fromkeys(str(address[0]) for *_, address in found))
+
+
+def _tls_context() -> ssl.SSLContext:
+    """Trusts the system's certificates, which `SSL_CERT_FILE` can replace, and certifi's: some systems have none."""
+    context = ssl.create_default_context()
+    context.load_verify_locations(certifi.where())
+    return context
