@@ -95,7 +95,7 @@ class ChangeEvents(LogFollower):
                 with suppress(ShareliteError, apsw.Error):  # its own run reports that, and is retried
                     if await self._is_closed_and_reported(record.id, since):
                         continue
-                self.wake(record.id)
+                self.request_run(record.id)
 
     async def _is_closed_and_reported(self, project: str, since: int) -> bool:
         if self._catalog.opened(project) is not None:

@@ -45,11 +45,12 @@ class WebhookService:
         return [(webhook, await self._queues.length(webhook.id)) for webhook in self._registry.of_workspace(workspace)]
 
     async def add(self, workspace: str, url: str, events: Collection[EventType], by: str) -> WebhookRecord:
-        """Raises BadRequest, and Conflict if the workspace has too many."""
+        """Raises BadRequest, and Conflict if the workspace has too many or is being deleted."""
         self._sender.allowed.check_url(url)
         if not events:
             raise BadRequest("events: name at least one, or omit this member to receive all")
         async with self._catalog.workspaces.lock(workspace):
+            self._catalog.workspaces.require_not_deleting(workspace)
             if len(self._registry.of_workspace(workspace)) >= self._policy.per_workspace:
                 raise Conflict(f"a workspace can have {self._policy.per_workspace} webhooks; remove one first")
             return await self._registry.add(workspace, url, [each for each in EVENT_TYPES if each in events], by)

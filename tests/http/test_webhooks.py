@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import secrets
 from collections.abc import Iterator
@@ -13,7 +14,7 @@ from msgspec.structs import replace
 
 from sharelite.config import WebhookPolicy
 from tests.support.command_line import error_of, output_of
-from tests.support.server_thread import NOTES, ServerThread
+from tests.support.server_thread import NOTES, TIMEOUT, ServerThread
 from tests.support.waiting import wait_for
 from tests.support.webhook_receiver import QUICK, WebhookReceiver, webhook_receiver
 
@@ -184,6 +185,34 @@ def test_changes_are_reported_even_if_their_history_was_dropped(
     with ServerThread(tmp_path, webhooks=QUICK) as server:
         receiver.wait_for(project, "project.changed", to=version, complete=False)
         receiver.wait_for(project, "project.changed", to=edit(server, project), complete=True)
+
+
+def test_events_continue_after_the_history_of_the_catalog_was_dropped(
+    tmp_path: Path, receiver: WebhookReceiver
+) -> None:
+    with ServerThread(tmp_path, webhooks=QUICK) as server:
+        receiver.subscribe(server.http)
+        create(server, "without-webhooks")
+        own = server.app.state.backend.catalog.own
+        asyncio.run_coroutine_threadsafe(own.history.drop(own.version), server.loop).result(TIMEOUT)
+
+    with ServerThread(tmp_path, webhooks=QUICK) as server:
+        receiver.wait_for(create(server), "project.created")
+
+
+def test_deleting_a_workspace_removes_its_webhooks(
+    server: ServerThread, receiver: WebhookReceiver, workspace: str
+) -> None:
+    receiver.default = 500
+    receiver.subscribe(server.http, workspace)
+    edit(server, create(server, workspace))
+    wait_for(lambda: receiver.state(server.http)["pending"] == 2)
+
+    server.http.delete(f"/v1/workspaces/{workspace}").raise_for_status()
+
+    assert server.http.get(f"/v1/workspaces/{workspace}/webhooks").json() == {"webhooks": []}
+    rows = server.app.state.backend.catalog.rows
+    assert rows.select("SELECT * FROM webhook_event WHERE instr(body, ?)", workspace) == []
 
 
 @pytest.mark.parametrize(
