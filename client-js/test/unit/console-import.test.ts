@@ -31,13 +31,14 @@ it.each([
   [
     'starts over if no hash can show that the file is unchanged',
     {},
-    ['POST v1/imports', 'PUT v1/imports/x?offset=0', `PUT v1/imports/x?offset=${PIECE}`],
+    ['POST v1/workspaces/default/imports', 'PUT v1/imports/x?offset=0', `PUT v1/imports/x?offset=${PIECE}`],
   ],
 ])('the console resumes an interrupted import: %s (J4)', async (_, crypto, expected) => {
   vi.stubGlobal('setTimeout', (then: () => void) => setImmediate(then));
   vi.stubGlobal('crypto', crypto);
   const requests: string[] = [];
-  const found = { id: 'x', name: 'plan', size: 2 * PIECE, piece: PIECE, received: PIECE, state: 'receiving' };
+  const target = { workspace: 'default', title: '', name: 'plan' };
+  const found = { ...target, id: 'x', size: 2 * PIECE, piece: PIECE, received: PIECE, state: 'receiving' };
   const done = await runImport(new Blob([new Uint8Array(2 * PIECE)]), async (method, path) => {
     requests.push(`${method} ${path}`);
     if (path === 'v1/imports' && method === 'GET') return Response.json({ imports: [found] });
@@ -51,7 +52,7 @@ it.each([
 
 it.each([
   ['while it is hashed', undefined, []],
-  ['while it begins', 'POST', ['GET v1/imports', 'POST v1/imports', 'DELETE v1/imports/x']],
+  ['while it begins', 'POST', ['GET v1/imports', 'POST v1/workspaces/default/imports', 'DELETE v1/imports/x']],
 ])('the console removes a cancelled import %s', async (_, last, expected) => {
   const requests: string[] = [];
   const stop = new AbortController();
