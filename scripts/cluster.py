@@ -86,8 +86,7 @@ def load_demo(port: int) -> None:
     without a second effect. Raises Remote, CommandFailed.
     """
     with RemoteServer(f"http://127.0.0.1:{port}", None) as server:
-        projects = server.request("GET", "/v1/projects")["projects"]
-        existing = next((each for each in projects if each["name"] == PROJECT), None)
+        existing = next(server.projects(name=PROJECT), None)
         project = existing or server.request("POST", "/v1/projects", {"name": PROJECT, "contract": CONTRACT})
         version = server.request("GET", f"/v1/projects/{project['id']}")["version"]
         client = secrets.token_hex(16)

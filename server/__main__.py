@@ -24,7 +24,10 @@ COMMANDS = {
     "cluster": "Set up a cluster, show its status, change its members.",
     "demo": "Start the demo: a map editor with 25,000 cities.",
     "contract": "Check contracts, push them to a server and upgrade its projects.",
-    "projects": "List, create, fork, rename and delete projects.",
+    "projects": "List, create, fork, change and delete projects.",
+    "members": "Share a project with users.",
+    "links": "Share a project with anyone who has a secret link.",
+    "workspaces": "Show the usage of workspaces, set quotas and retention, delete them.",
     "webhooks": "List, add, test and remove the webhooks of a workspace.",
     "history": "Show the history of a project, name versions, roll back, merge.",
     "sql": "Run SQL on a project, interactively or from a script.",
@@ -85,7 +88,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
         if isinstance(stream, io.TextIOWrapper) and not stream.isatty():  # Windows: otherwise without most alphabets
             stream.reconfigure(encoding="utf-8", errors=stream.errors)
     try:
-        # On Windows, click would replace 'team-*' with file names, and '%path%' in SQL with a variable.
+        # On Windows, click would replace '*' with file names, and '%path%' in SQL with a variable.
         sharelite(arguments, prog_name="sharelite", windows_expand_args=False)
     except ShareliteError as problem:
         _fail(str(problem))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 import click
@@ -19,11 +19,12 @@ logger = logging.getLogger(__name__)
 class WordCompleter(Completer):
     """Completes words for one prompt; the schema may have changed by the next one."""
 
-    def __init__(self, words: Sequence[str]) -> None:
+    def __init__(self, words: Sequence[str], projects: Callable[[str], Sequence[str]]) -> None:
         self._words = words
+        self._projects = projects
 
     def get_completions(self, document: Document, complete_event: CompleteEvent) -> Iterator[Completion]:
-        prefix, found = completions(document.text_before_cursor, self._words)
+        prefix, found = completions(document.text_before_cursor, self._words, self._projects)
         yield from [Completion(word, start_position=-len(prefix)) for word in found]
 
 

@@ -6,10 +6,12 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, NamedTuple
+from urllib.parse import quote, urlencode
 
 import click
 import httpx
 
+from ..common.names import DEFAULT_WORKSPACE, is_project_id, split_project_name, valid_workspace_name
 from .command_failed import CommandFailed
 
 DEFAULT_URL = "http://127.0.0.1:8080"
@@ -18,6 +20,8 @@ NGINX_LIMIT = "client_max_body_size 32m"
 #: Retries of a request, and the delay before the first one, which grows with each.
 RETRIES = 6
 RETRY_SECONDS = 1.0
+#: The largest page of a list.
+PAGE_SIZE = 200
 
 
 class ServerError(CommandFailed):
@@ -114,13 +118,88 @@ class RemoteServer:
         except httpx.HTTPError as problem:
             raise ServerError(f"{self._client.base_url}: {problem or type(problem).__name__}") from None
 
-    def project(self, name: str) -> dict[str, Any]:
-        """The project with this id or name. Raises ServerError."""
-        projects: list[dict[str, Any]] = self.request("GET", "/v1/projects")["projects"]
-        for project in projects:
-            if name in (project["id"], project["name"]):
-                return project
-        raise ServerError(f"there is no project {name!r}; list the projects with `sharelite projects list`")
+    def pages(self, path: str, member: str, **query: str) -> Iterator[dict[str, Any]]:
+        """The items in `member` of all pages of a list. Waits when it reaches the rate limit. Raises ServerError."""
+        parameters = {**query, "limit": str(PAGE_SIZE)}
+        refusals = 0
+        while True:
+            response = self._send("GET", path, params=parameters)
+            if response.status_code == httpx.codes.TOO_MANY_REQUESTS and refusals < RETRIES:
+                refusals += 1
+                seconds = response.headers.get("retry-after", "")
+                time.sleep(int(seconds) if seconds.isdecimal() else RETRY_SECONDS * refusals)
+                continue
+            if response.is_error:
+                raise ServerError(_error_text(response), response.status_code)
+            page = _json_body(response)
+            yield from page[member]
+            if page["next"] is None:
+                return
+            parameters["after"] = page["next"]
+            refusals = 0
+
+    def projects(self, workspace: str | None = None, **query: str) -> Iterator[dict[str, Any]]:
+        """The user's projects in one workspace, or in all. Raises ServerError."""
+        return self.pages(f"{'/v1' if workspace is None else workspace_path(workspace)}/projects", "projects", **query)
+
+    def project(self, project: str, workspace: str = DEFAULT_WORKSPACE) -> dict[str, Any]:
+        """The project with this id, `workspace/name`, or name in `workspace`. Raises ServerError and BadRequest."""
+        if is_project_id(project):
+            return dict(self.request("GET", f"/v1/projects/{project}"))
+        workspace, name = split_project_name(project, workspace)
+        try:
+            found = self.request("GET", f"{workspace_path(workspace)}/projects?{urlencode({'name': name})}")["projects"]
+        except ServerError as problem:
+            if problem.status == httpx.codes.FORBIDDEN or (
+                problem.status == httpx.codes.UNAUTHORIZED and not self.token
+            ):
+                why = "finding a project by name needs a user's token; with a link or without a token, use its id"
+                raise ServerError(f"{problem}: {why}", problem.status) from None
+            raise
+        if not found:
+            raise ServerError(
+                f"there is no project {name!r} in the workspace {workspace!r}; use an id or WORKSPACE/NAME from "
+                "`sharelite projects list`"
+            )
+        return dict(found[0])
+
+    def project_path(self, project: str) -> str:
+        """The path of a project's routes. Raises as `project`."""
+        return f"/v1/projects/{project if is_project_id(project) else self.project(project)['id']}"
+
+
+def workspace_path(workspace: str) -> str:
+    """The path of a workspace's routes. Raises BadRequest."""
+    return f"/v1/workspaces/{valid_workspace_name(workspace)}"
+
+
+def member_path(user: str) -> str:
+    """The path of a member, below that of a project or workspace."""
+    return f"/members/{path_segment(user)}"
+
+
+def path_segment(text: str) -> str:
+    """Escape text for a path. That includes dots: `DELETE .../members/..` would delete the project."""
+    if not text:
+        raise click.UsageError("an argument is empty")
+    return quote(text, safe="").replace(".", "%2E")
+
+
+def project_argument(project: Mapping[str, Any]) -> str:
+    """How commands refer to a project: `Plan`, `acme/Plan`, or its id if it has no name."""
+    if project["name"] is None:
+        return str(project["id"])
+    return (
+        str(project["name"])
+        if project["workspace"] == DEFAULT_WORKSPACE
+        else f"{project['workspace']}/{project['name']}"
+    )
+
+
+def project_label(project: Mapping[str, Any]) -> str:
+    """A project in a message: its title, and how commands refer to it."""
+    argument = project_argument(project)
+    return argument if project["title"] in ("", project["name"]) else f"{project['title']} ({argument})"
 
 
 def _json_body(response: httpx.Response) -> dict[str, Any]:

@@ -8,6 +8,7 @@ import json
 import re
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import islice
 from typing import Any
 from urllib.parse import quote
 
@@ -16,11 +17,13 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
+from ..common.errors import BadRequest
 from ..common.json_values import decode_value
+from ..common.names import DEFAULT_WORKSPACE, split_project_name
 from ..common.sql_syntax import first_word
 from ..dbapi import Connection, Cursor, connect
 from ..dbapi.driver_statements import parse_ha
-from .remote_server import RemoteServer, ServerError
+from .remote_server import PAGE_SIZE, RemoteServer, ServerError, project_argument, project_label, workspace_path
 
 MODES = ("table", "line", "csv", "json")
 TABLES = """SELECT name FROM sqlite_schema WHERE type = 'table'
@@ -45,9 +48,9 @@ HELP = """\
 End a statement with ; it may span several lines. Tab completes names, the arrow keys recall earlier input, and Ctrl+C
 cancels a running statement. Tables wider than the terminal are shown line by line.
 
-.projects            list the projects that you can read
-.use PROJECT         switch to another project (name or id)
-.nodes               list the nodes of the cluster, their roles and how far each is behind
+.projects            list the projects that you can open
+.use PROJECT         switch to another project: an id, WORKSPACE/NAME, or a NAME in the current workspace
+.nodes               list the nodes of the cluster, their roles and how far each is behind (for operators)
 .tables              list the tables
 .indexes             list the indexes
 .schema [TABLE]      show the CREATE statements
@@ -56,7 +59,7 @@ cancels a running statement. Tables wider than the terminal are shown line by li
 .timer on|off        show the run time of each statement
 .dump                print the whole project as SQL text
 .quit                exit; so do exit, quit and Ctrl+D
-HA CREATE DB NAME    create an empty project
+HA CREATE DB NAME    create an empty project in the current workspace, or in another one: 'acme/Plan'
 HA USE NAME          the same as .use
 HA SNAPSHOT 'NAME'   name the current version; .versions lists the names
 HA RESTORE 'NAME'    restore all rows of a named version, or of a version number: HA RESTORE 41
@@ -97,15 +100,21 @@ class Shell:
         self.mode = mode
         self.timer = False
         self.finished = False
-        self.project = ""
+        #: The current project, as the server describes it.
+        self._project: dict[str, Any] = {}
         self._connection: Connection | None = None
 
     def use(self, project: str) -> None:
-        """Switch to another project. Raises what `connect` raises; the current project then stays."""
-        connection = connect(self._address + quote(project, safe=""), autocommit=True)
+        """Switch to another project. Raises ServerError and what `connect` raises; the current one then stays."""
+        found = self._server.project(project, self._workspace)
+        connection = connect(self._address + found["id"], autocommit=True)
         self.close()
         self._connection = connection
-        self.project = project
+        self._project = found
+
+    @property
+    def _workspace(self) -> str:
+        return str(self._project.get("workspace", DEFAULT_WORKSPACE))
 
     def close(self) -> None:
         if self._connection is not None:
@@ -118,7 +127,10 @@ class Shell:
     @property
     def prompt(self) -> str:
         """The prompt, with a star inside a transaction."""
-        return f"{self.project or 'no project'}{'*' if self.in_transaction else ''}> "
+        shown = "no project"
+        if project := self._project:
+            shown = (project["name"] is None and project["title"]) or project_argument(project)
+        return f"{shown}{'*' if self.in_transaction else ''}> "
 
     def words(self) -> list[str]:
         """Words for completion: SQL keywords and the names in the schema, quoted if necessary."""
@@ -126,6 +138,15 @@ class Shell:
         if self._connection is not None:
             names = [row[0] for sql in (TABLES, COLUMNS) for row in self._connection.execute(sql)]
         return [*KEYWORDS.split(), *dict.fromkeys(quoted(name) for name in names)]
+
+    def project_names(self, prefix: str) -> list[str]:
+        """Names for completion: those of the newest projects in the workspace of `prefix`, written like `prefix`."""
+        workspace, name = split_project_name(prefix, self._workspace)
+        try:
+            newest = list(islice(self._server.projects(workspace, sort="-created"), PAGE_SIZE))
+        except (ServerError, BadRequest):  # a link cannot list projects; running the command shows the error
+            return []
+        return [prefix.removesuffix(name) + each["name"] for each in newest if each["name"] is not None]
 
     def run(self, text: str) -> None:
         """Run one statement or command. Raises Error, ServerError."""
@@ -144,7 +165,8 @@ class Shell:
             if ha_command.verb == "use":
                 self.use(ha_command.name)
             else:
-                created = self._server.request("POST", "/v1/projects", {"name": ha_command.name})
+                workspace, name = split_project_name(ha_command.name, self._workspace)
+                created = self._server.request("POST", f"{workspace_path(workspace)}/projects", {"name": name})
                 self._show_members(["dbId"], [{"dbId": created["id"]}])
         elif first_word(text) or text.strip(" \t\r\n;"):
             start = time.perf_counter()
@@ -161,7 +183,7 @@ class Shell:
     def _path(self) -> str:
         """The path of the current project on the server."""
         self._require_connection()
-        return f"/v1/projects/{self._server.project(self.project)['id']}"
+        return f"/v1/projects/{self._project['id']}"
 
     def _show_members(self, names: list[str], objects: list[dict[str, Any]]) -> None:
         rows = [tuple([each[name] for name in names]) for each in objects]
@@ -180,9 +202,10 @@ class Shell:
             case ".quit" | ".exit" | "quit" | "exit":
                 self.finished = True
             case ".projects":
-                found = self._server.request("GET", "/v1/projects")["projects"]
+                found = list(self._server.projects())
                 for each in found:
-                    self._show(f"{each['id']}  {escape_controls(each['name'])}")
+                    label = each["title"] if each["name"] is None else project_label(each)
+                    self._show(f"{each['id']}  {escape_controls(label)}")
                 if not found:
                     self._show("there are no projects yet; create one with HA CREATE DB NAME;")
             case ".nodes":
@@ -228,8 +251,11 @@ class Shell:
         self._show("\n".join(format_rows(self.mode, names, cursor.fetchall(), self._width())))
 
 
-def completions(text: str, words: Sequence[str]) -> tuple[str, list[str]]:
-    """The incomplete word at the end of `text`, and its possible completions."""
+def completions(text: str, words: Sequence[str], projects: Callable[[str], Sequence[str]]) -> tuple[str, list[str]]:
+    """The incomplete word at the end of `text`, and its possible completions. `projects`: see `Shell.project_names`."""
+    if use := re.fullmatch(r"\s*(?:\.use\s+(.*)|HA\s+USE\s+'([^']*))", text, re.IGNORECASE):
+        prefix = use[1] or use[2] or ""
+        return prefix, [name for name in projects(prefix) if name.lower().startswith(prefix.lower())]
     if re.fullmatch(r"\s*\.\w*", text):
         prefix = text.strip()
         return prefix, [command for command in DOT_COMMANDS if command.startswith(prefix.lower())]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterable, Sequence
 
 from rich.console import Console
@@ -25,3 +26,8 @@ def print_table(columns: Sequence[str], rows: Iterable[Iterable[object]]) -> Non
     if not console.is_terminal:
         console.width = UNBOUNDED
     console.print(table)
+
+
+def format_time(at: int) -> str:
+    """Local time, given milliseconds since 1970."""
+    return time.strftime("%Y-%m-%d %H:%M", time.localtime(at / 1000))

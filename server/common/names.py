@@ -46,10 +46,10 @@ def new_project_id(workspace: str) -> str:
     return hashlib.sha256(workspace.encode()).hexdigest()[:2] + secrets.token_hex(ID_DIGITS // 2 - 1)
 
 
-def split_project_name(name: str) -> tuple[str, str]:
+def split_project_name(name: str, default: str = DEFAULT_WORKSPACE) -> tuple[str, str]:
     """Workspace and name of `acme/Plan`. Without a slash, the workspace is `default`."""
     workspace, slash, rest = name.partition("/")
-    return (workspace, rest) if slash else (DEFAULT_WORKSPACE, name)
+    return (workspace, rest) if slash else (default, name)
 
 
 def valid_workspace_name(name: str) -> str:

@@ -25,7 +25,7 @@ from .exceptions import (
     OperationalError,
     ProgrammingError,
 )
-from .failover import FailoverConnection
+from .failover import FailoverConnection, qualified_name
 from .project_url import parse, with_token
 from .sql_socket import Prepared, SocketLost, SqlSocket
 from .type_conversion import Params, bind_parameters, encode_with_size
@@ -59,9 +59,9 @@ class Connection:
 
     def __init__(self, failover: FailoverConnection, autocommit: bool | int, isolation_level: Isolation) -> None:
         #: `_default`: the current project; `_failover`: the project of the open transaction; `_failovers`: all projects
-        #: in use.
+        #: in use, by id or `workspace/name`.
         self._default = self._failover = failover
-        self._failovers: dict[str, FailoverConnection] = {failover.address.project: failover}
+        self._failovers: dict[str, FailoverConnection] = {qualified_name(failover.address.project): failover}
         self._lock = threading.RLock()
         self._closed = False
         #: The number of the open transaction, and its socket.
@@ -312,14 +312,16 @@ class Connection:
         """Run HA CREATE DB or HA USE.
 
         `HA USE name; statement` runs one statement in another project; a transaction that it begins stays there until
-        it ends. `HA USE name` alone switches the connection to that project.
+        it ends. `HA USE name` alone switches the connection to that project. A name without a slash is in the
+        workspace of the current project.
         """
         name, more = (command.name, parameters) if command.name is not None else _split_project(parameters)
         if command.verb == "create":
             if command.rest or more:
                 raise ProgrammingError("HA CREATE DB takes exactly one name")
-            row = (self._failover.create(name),)
+            row = (self._default.create(name),)
             return {"columns": ["dbId"], "types": ["TEXT"], "rows": [row], "affected": -1, "last_id": None}, True
+        name = qualified_name(name, self._default.workspace)
         failover = self._failovers.get(name) or self._failovers.setdefault(name, self._default.for_project(name))
         if self.in_transaction and failover is not self._failover:
             raise OperationalError("a transaction is open in another project; commit it or roll it back", "bad_request")
@@ -465,7 +467,8 @@ def connect(
 ) -> Connection:
     """Connect to a project: `sharelite://token@host1:port,host2:port/project`, or `sharelites://...` with TLS.
 
-    The project is an id or a name. The connection uses the first host that answers and switches to another one if it
+    The project is an id, `workspace/name`, or a name in the workspace `default`. With the token of a link, or without a
+    token, it must be an id. The connection uses the first host that answers and switches to another one if it
     fails. With TLS, `?ca=FILE` names a file of trusted certificates; the default is those of the system.
 
     - `timeout`: seconds during which the driver tries to connect, or retries a request after it failed.

@@ -16,7 +16,8 @@ _CONTROL = re.compile(
 )
 _HA = re.compile(
     r"""HA\s+(?:(?P<create>CREATE\s+DB)|USE)\s+
-        (?:\?|'(?P<quoted>(?:[^']|'')+)'|"(?P<double>(?:[^"]|"")+)"|(?P<bare>[\w-]+)) \s* (?:;(?P<rest>.*))?""",
+        (?:\?|'(?P<quoted>(?:[^']|'')+)'|"(?P<double>(?:[^"]|"")+)"|(?P<bare>[\w-]+(?:/[\w-]+)?))
+        \s* (?:;(?P<rest>.*))?""",
     re.VERBOSE | re.IGNORECASE | re.DOTALL,
 )
 DDL = frozenset({"CREATE", "ALTER", "DROP"})

@@ -10,10 +10,11 @@ from collections.abc import Callable, Iterator
 from itertools import chain
 from typing import Any, TypeVar
 from urllib.error import HTTPError, URLError
-from urllib.parse import quote
+from urllib.parse import urlencode
 from urllib.request import Request, urlopen
 
-from .exceptions import ConnectionLost, DatabaseError, OutcomeUnknown, error_from_answer, untrusted
+from ..common.names import DEFAULT_WORKSPACE, is_project_id, is_workspace_name, split_project_name
+from .exceptions import ConnectionLost, DatabaseError, OutcomeUnknown, ProgrammingError, error_from_answer, untrusted
 from .project_url import ProjectUrl
 from .sql_socket import SocketLost, SqlSocket
 
@@ -40,6 +41,8 @@ class FailoverConnection:
         self._renew = renew
         self._hosts = list(address.hosts)
         self._project: str | None = None
+        #: The workspace of the project, once it has been connected.
+        self.workspace = DEFAULT_WORKSPACE
         self._socket: SqlSocket | None = None
         #: Whether `shut_down` was called.
         self._ended = False
@@ -149,7 +152,7 @@ class FailoverConnection:
         """The answer of `GET .../contract`. Raises the errors of `retry`."""
 
         def ask(socket: SqlSocket) -> Any:
-            path = f"/{quote(str(self._project), safe='')}/contract"
+            path = f"/v1/projects/{self._project}/contract"
             return fetch_json(self._current_address(), socket.host, path, self.timeout)
 
         return self.retry(ask)
@@ -161,9 +164,12 @@ class FailoverConnection:
         )
 
     def create(self, name: str) -> str:
-        """Create a project whose tables are defined by SQL, and return its id. Raises the errors of `run_once`."""
+        """Create a project whose tables are defined by SQL, and return its id. A name without a slash is in the
+        workspace of this project. Raises the errors of `run_once`."""
+        workspace, name = split_project_name(name, self.workspace)
+        path = _projects_path(workspace)
         project = self.run_once(
-            lambda socket: fetch_json(self._current_address(), socket.host, "", self.timeout, {"name": name})
+            lambda socket: fetch_json(self._current_address(), socket.host, path, self.timeout, {"name": name})
         )
         return str(project["id"])
 
@@ -190,6 +196,7 @@ class FailoverConnection:
         url = address.sql(host, self._project)
         context = address.context()
         socket = SqlSocket(host, url, address.token, seconds, self._cached_statements, context)
+        self.workspace = socket.welcome["workspace"]
         if socket.welcome["epoch"] != self._epoch:  # versions from before a restore are not comparable
             self._epoch = socket.welcome["epoch"]
             self.version = 0
@@ -209,26 +216,48 @@ class FailoverConnection:
             yield max(0.0, end - time.monotonic())
 
 
-def project_id(address: ProjectUrl, host: str, seconds: float) -> str:
-    """Look up the id of the project that the address names by id or name. An unlisted name is taken as an id.
+def qualified_name(project: str, workspace: str = DEFAULT_WORKSPACE) -> str:
+    """An id as it is, and a name as `workspace/name`."""
+    return project if is_project_id(project) else "/".join(split_project_name(project, workspace))
 
-    Raises SocketLost and the errors of `error_from_answer`.
+
+def project_id(address: ProjectUrl, host: str, seconds: float) -> str:
+    """The id of the project in an address. Only a name needs a request, which links and anonymous users cannot make.
+
+    Raises SocketLost, ProgrammingError if there is no such name, and the errors of `error_from_answer`.
     """
-    projects = fetch_json(address, host, "", seconds)["projects"]
-    name = address.project
-    if any(each["id"] == name for each in projects):
-        return name
-    return next((str(each["id"]) for each in projects if each["name"].casefold() == name.casefold()), name)
+    if is_project_id(address.project):
+        return address.project
+    workspace, name = split_project_name(address.project)
+    try:
+        found = fetch_json(address, host, f"{_projects_path(workspace)}?{urlencode({'name': name})}", seconds)
+    except DatabaseError as problem:
+        if problem.code == "forbidden" or (problem.code == "unauthenticated" and address.token is None):
+            why = "finding a project by name needs a user's token; with a link or without a token, use its id"
+            raise type(problem)(f"{problem}: {why}", problem.code) from None
+        raise
+    if not found["projects"]:
+        raise ProgrammingError(f"project {name!r} does not exist in the workspace {workspace!r}", "not_found")
+    return str(found["projects"][0]["id"])
+
+
+def _projects_path(workspace: str) -> str:
+    """Raises ProgrammingError."""
+    if not is_workspace_name(workspace):
+        raise ProgrammingError(
+            f"workspace name {workspace!r}: use 1 to 64 lowercase letters, digits, '-' and '_'", "bad_request"
+        )
+    return f"/v1/workspaces/{workspace}/projects"
 
 
 def fetch_json(address: ProjectUrl, host: str, path: str, seconds: float, body: Any = None) -> Any:
-    """GET, or POST with a `body`, /v1/projects and `path`. Raises SocketLost and the errors of `error_from_answer`."""
+    """GET a path, or POST a `body` to it. Raises SocketLost and the errors of `error_from_answer`."""
     headers = {"Content-Type": "application/json"}
     if address.token is not None:
         headers["Authorization"] = f"Bearer {address.token}"
     data = None if body is None else json.dumps(body).encode()
     try:
-        request = Request(f"{address.http(host)}/v1/projects{path}", data, headers)
+        request = Request(f"{address.http(host)}{path}", data, headers)
         with urlopen(request, timeout=seconds, context=address.context()) as response:
             return json.load(response)
     except HTTPError as problem:

@@ -1,5 +1,6 @@
 """Parses project addresses: `sharelite://token@host1:port,host2:port/project`; token and project are percent-encoded.
 
+The project is an id, `workspace/name`, or a name in the workspace `default`.
 `sharelites://...` uses TLS. Add `?ca=/path/ca.pem` if the system does not trust the hosts' certificates.
 """
 
@@ -16,7 +17,8 @@ from .exceptions import InterfaceError
 
 PORT = 8080
 _URL = re.compile(
-    r"sharelite(?P<safe>s?)://(?:(?P<token>[^@/?#]*)@)?(?P<hosts>[^@/?#]+)(?:/(?P<project>[^/?#]*))?(?:\?ca=(?P<ca>[^&#]+))?"
+    r"sharelite(?P<safe>s?)://(?:(?P<token>[^@/?#]*)@)?(?P<hosts>[^@/?#]+)"
+    r"(?:/(?P<project>(?:[^@/?#]+/)?[^/?#]*))?(?:\?ca=(?P<ca>[^&#]+))?"
 )
 _HOST = re.compile(r"(?P<host>\[[0-9A-Fa-f:.]+\]|[^\s:\[\],]+)(?::(?P<port>\d{1,5}))?")
 
@@ -24,8 +26,8 @@ _HOST = re.compile(r"(?P<host>\[[0-9A-Fa-f:.]+\]|[^\s:\[\],]+)(?::(?P<port>\d{1,
 class ProjectUrl(NamedTuple):
     """A parsed address.
 
-    `hosts`: nodes as `host:port`; `project`: id or name; `tls`: whether to use TLS; `ca`: a file of trusted
-    certificates (None: those of the system).
+    `hosts`: nodes as `host:port`; `project`: an id, a name or `workspace/name`; `tls`: whether to use TLS; `ca`: a file
+    of trusted certificates (None: those of the system).
     """
 
     hosts: tuple[str, ...]
@@ -63,8 +65,8 @@ def parse(url: str, project: str | None = None) -> ProjectUrl:
             "(sharelites:// for TLS, optionally with ?ca=FILE; the token is optional)"
         )
     name = project if project is not None else unquote(found["project"] or "")
-    if not name:
-        raise InterfaceError(f"{_without_token(url)!r} names no project; add its id or name: .../project")
+    if not name or name.endswith("/"):
+        raise InterfaceError(f"{_without_token(url)!r} names no project; add its id, its name or workspace/name")
     token = unquote(found["token"]) if found["token"] else None
     hosts = tuple([_host(host, bool(found["safe"])) for host in found["hosts"].split(",")])
     ca = unquote(found["ca"]) if found["ca"] else None

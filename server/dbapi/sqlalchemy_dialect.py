@@ -1,4 +1,4 @@
-"""The SQLAlchemy dialect: `create_engine("sharelite://:token@host:port/project")`, or `sharelites://` with TLS.
+"""The SQLAlchemy dialect: `create_engine("sharelite://:token@host:port/acme/Plan")`, or `sharelites://` with TLS.
 
 It extends SQLAlchemy's SQLite dialect. Addresses, transactions, schema changes and reflection differ.
 """

@@ -121,8 +121,8 @@ def test_search_works_in_any_folder(server: RunningServer) -> None:  # X2
 
 def test_commands_do_not_expand_patterns(tmp_path: Path) -> None:  # X2
     (tmp_path / "team-notes.txt").touch()
-    token = command("token", "--key", "keys.json", "--create", "--user", "ada", "--workspace", "team", cwd=tmp_path)
-    assert jwt.decode(token.strip(), options={"verify_signature": False})["projects"] == {"team-*": "editor"}
+    token = command("token", "--key", "keys.json", "--create", "--user", "ada", "--name", "team-*", cwd=tmp_path)
+    assert jwt.decode(token.strip(), options={"verify_signature": False})["name"] == "team-*"
 
 
 def test_file_names_that_windows_forbids_are_not_found(server: RunningServer) -> None:

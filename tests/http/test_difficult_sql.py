@@ -99,7 +99,7 @@ def test_any_project_name_either_works_or_is_rejected(server: ServerThread, name
     with sharelite.connect(f"sharelite://127.0.0.1:{server.port}/{Sql(server).project}", timeout=TIMEOUT) as ours:
         if set(name) & set('/\\"*<>?|`'):
             with pytest.raises(sharelite.IntegrityError, match="the name"):
-                ours.execute("HA CREATE DB ?", (name,))
+                ours.execute("HA CREATE DB ?", (f"default/{name}",))
         else:
             (created,) = ours.execute("HA CREATE DB ?", (name,)).fetchone()
             assert len(created) == 32 and set(created) <= set("0123456789abcdef")

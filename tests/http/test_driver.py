@@ -344,7 +344,8 @@ def test_threads_share_a_connection(bob: Connection) -> None:  # D1
 
 @pytest.mark.parametrize(
     "wrong", ["", "x", "sqlite://a/b", "sharelite://", "sharelite:///p", "sharelite://a", "sharelite://a:b/p",
-              "sharelite://a:99999/p", "sharelite://a,,b/p", "sharelite://a/p?ca=x", "sharelites://a/p?x=y"],
+              "sharelite://a:99999/p", "sharelite://a,,b/p", "sharelite://a/p?ca=x", "sharelites://a/p?x=y",
+              "sharelite://a/w/", "sharelite://a/w/p/q"],
 )  # fmt: skip
 def test_an_invalid_url_is_reported_without_its_token(wrong: str) -> None:
     with pytest.raises(sharelite.InterfaceError):
@@ -357,6 +358,7 @@ def test_an_invalid_url_is_reported_without_its_token(wrong: str) -> None:
 def test_a_url_has_hosts_token_and_project() -> None:
     read = parse("sharelite://t%2Fk@a:1,[::1]:2,c/Plan%20A")
     assert read == (("a:1", "[::1]:2", "c:8080"), "Plan A", "t/k", False, None)
+    assert parse("sharelite://a/acme/Plan%20A").project == "acme/Plan A"
     assert parse("sharelites://a/p").sql("a:443", "p") == "wss://a:443/v1/projects/p/sql"
     assert parse("sharelites://a/p?ca=%2Fetc/my%20ca.pem").ca == "/etc/my ca.pem"
 
@@ -488,7 +490,7 @@ def test_ha_use_switches_the_project(ann: Connection, bob: Connection) -> None:
     ("sql", "parameters", "message"),
     [
         ("HA CREATE DB ?", (), "the first parameter"), ("HA USE ?; SELECT :a", {"a": 1}, "the first parameter"),
-        ("HA CREATE DB ?; SELECT 1", ("x",), "exactly one name"), ("HA CREATE DB a/b", (), "syntax"),
+        ("HA CREATE DB ?; SELECT 1", ("x",), "exactly one name"), ("HA CREATE DB a/b/c", (), "syntax"),
         ("HA USE ?; SELECT 1", ("nowhere",), "nowhere"), ("HA SNAPSHOT ? TO ?", ("a", "b"), "syntax"),
     ],
 )  # fmt: skip

@@ -23,7 +23,7 @@ from cryptography.x509.oid import NameOID
 
 import sharelite
 from sharelite.access.auth import LEEWAY_SECONDS
-from sharelite.access.tokens import issue, load_keys
+from sharelite.access.tokens import Grants, issue, load_keys
 from sharelite.sql.transaction_lease import LeaseTerms
 from tests.http.test_app import key_file
 from tests.support.driver_internals import lose_next_response
@@ -190,17 +190,18 @@ def test_an_invalid_or_insufficient_token_is_reported_at_once(tmp_path: Path) ->
     key = load_keys(path).keys["main"]
     with ServerThread(tmp_path / "data", keys=path) as guarded:
         host = f"127.0.0.1:{guarded.port}"
-        owner = issue(key, "main", "root", {"*": "owner"}, 600)
+        owner = issue(key, "main", "root", Grants(admin=True), 600)
         created = {"name": "plan", "contract": SCENE}
         headers = {"authorization": f"Bearer {owner}"}
         assert guarded.http.post("/v1/projects", json=created, headers=headers).status_code == 201
-        late = issue(key, "main", "ann", {"plan": "editor"}, -LEEWAY_SECONDS - 5)
+        late = issue(key, "main", "ann", Grants({"default": "editor"}), -LEEWAY_SECONDS - 5)
         started = time.monotonic()
         for token in (f"{late}@", f"{owner[:-3]}abc@", ""):
             with pytest.raises(sharelite.OperationalError) as found:
                 sharelite.connect(f"sharelite://{token}{host}/plan", timeout=10 * TIMEOUT)
             assert found.value.code == "unauthenticated"
-        reader = sharelite.connect(f"sharelite://{issue(key, 'main', 'bob', {'plan': 'reader'}, 600)}@{host}/plan")
+        reads = issue(key, "main", "bob", Grants({"default": "reader"}), 600)
+        reader = sharelite.connect(f"sharelite://{reads}@{host}/plan")
         with pytest.raises(sharelite.OperationalError) as rejected:
             reader.execute(INSERT, ("a", "x"))
         assert rejected.value.code == "forbidden"
@@ -213,7 +214,7 @@ def test_an_invalid_or_insufficient_token_is_reported_at_once(tmp_path: Path) ->
 
 def test_a_lost_answer_is_not_replaced_by_the_rejection_of_an_expired_token(tmp_path: Path) -> None:  # D2, D3
     path = key_file(tmp_path)
-    owner = issue(load_keys(path).keys["main"], "main", "root", {"*": "owner"}, 600)
+    owner = issue(load_keys(path).keys["main"], "main", "root", Grants(admin=True), 600)
     with ServerThread(tmp_path / "data", keys=path, token=owner) as guarded:
         assert guarded.http.post("/v1/projects", json={"name": "plan", "contract": SCENE}).status_code == 201
         url = f"sharelite://127.0.0.1:{guarded.port}/plan"
@@ -234,7 +235,7 @@ def test_an_expired_token_is_renewed_by_the_callback(tmp_path: Path, monkeypatch
     key = load_keys(path).keys["main"]
 
     def created(seconds: int) -> str:
-        return issue(key, "main", "ann", {"*": "owner"}, seconds)
+        return issue(key, "main", "ann", Grants(admin=True), seconds)
 
     with ServerThread(tmp_path / "data", keys=path, token=created(600)) as guarded:
         assert guarded.http.post("/v1/projects", json={"name": "plan", "contract": SCENE}).status_code == 201

@@ -87,7 +87,7 @@ def publish(folder: Path, **numbers: int) -> dict[str, Any]:
     name = f"{VERSION}-{hash}.db"
     created.rename(folder / name)
     description = {
-        "format": 1, "project": PROJECT, "name": "Large", "epoch": "2b" * 16, "version": VERSION, "seq": VERSION,
+        "format": 1, "project": PROJECT, "title": "Large", "epoch": "2b" * 16, "version": VERSION, "seq": VERSION,
         "url": name, "size": (folder / name).stat().st_size, "page_size": PAGE, "hash": hash,
     }  # fmt: skip
     (folder / "latest.json").write_text(json.dumps(description))

@@ -14,7 +14,15 @@ import click
 from ...common.errors import ContractInvalid
 from ...common.sql_syntax import quoted
 from ...schema.contract_files import SUFFIX, read
-from ..remote_server import DEFAULT_URL, RemoteServer, error_line, pass_server, server_options
+from ..remote_server import (
+    DEFAULT_URL,
+    RemoteServer,
+    error_line,
+    pass_server,
+    project_argument,
+    project_label,
+    server_options,
+)
 
 FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 
@@ -107,7 +115,7 @@ def _print_projects(what: str, projects: list[dict[str, Any]], is_lost: bool = F
     if projects:
         click.echo(f"{len(projects):,} project{'s' * (len(projects) > 1)} {what}:")
     for project in projects:
-        click.echo(f"  {project['name']}")
+        click.echo(f"  {project_label(project)}")
         reasons = [project["problem"]] if project["problem"] and not project["errors"] else []
         for line in [*project["losses"], *reasons]:
             click.echo(f"    {line}")
@@ -115,7 +123,7 @@ def _print_projects(what: str, projects: list[dict[str, Any]], is_lost: bool = F
             click.echo(f"      {error_line(each)}")
         if is_lost:
             for table in dict.fromkeys(each["table"] for each in project["lost"]):
-                command = ["sharelite", "sql", project["name"], "--at", str(project["version"])]
+                command = ["sharelite", "sql", project_argument(project), "--at", str(project["version"])]
                 click.echo(f"    To read them again: {shlex.join([*command, f'SELECT * FROM {quoted(table)}'])}")
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import click
 
+from ...common.names import MAX_BYTES
 from ..progress import progress_bar
 from ..remote_server import RemoteServer, server_options
 
@@ -27,7 +28,7 @@ FORMAT_BY_EXTENSION = {"": "db", "sqlite": "db", "sqlite3": "db", "db3": "db", "
     "--output",
     "-o",
     type=click.Path(dir_okay=False, path_type=Path),
-    help="The output file. Default: the name that the server proposes.",
+    help="The output file. Default: the project's name or title, and its version.",
 )
 @click.option(
     "--excel",
@@ -36,13 +37,13 @@ FORMAT_BY_EXTENSION = {"": "db", "sqlite": "db", "sqlite3": "db", "db3": "db", "
 )
 @server_options
 def export(project: str, form: str | None, output: Path | None, excel: bool, url: str, token: str) -> None:
-    """Export PROJECT (id or name) to a file: a SQLite database, SQL text, a JSON tree, CSV, a ZIP archive with one CSV
-    file per table, or its log as NDJSON with one commit per line.
+    """Export PROJECT (id, NAME or WORKSPACE/NAME) to a file: a SQLite database, SQL text, a JSON tree, CSV, a ZIP
+    archive with one CSV file per table, or its log as NDJSON with one commit per line.
 
     \b
     Examples:
       sharelite export plan
-      sharelite export plan -o plan.json
+      sharelite export acme/plan -o plan.json
       sharelite export plan -o plan.zip --excel
       sharelite export plan --format ndjson -o history.ndjson
     """
@@ -86,4 +87,6 @@ def _file_name(disposition: str, default: str) -> str:
 
     name = unquote(disposition.rpartition("filename*=UTF-8''")[2])
     plain = "".join(letter for letter in name if letter.isprintable() and letter not in '/\\:*?"<>|')
-    return plain.lstrip(".") or default
+    title, dash, version = plain.rpartition("-")
+    short = title.encode()[:MAX_BYTES].decode(errors="ignore")  # most file systems allow 255 bytes
+    return f"{short}{dash}{version}".lstrip(".") or default

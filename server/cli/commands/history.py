@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import json
 import shlex
-import time
 from typing import Any
 from urllib.parse import urlencode
 
 import click
 
 from ..remote_server import RemoteServer, ServerError, error_line, pass_server, server_options
-from ..text_table import print_table
+from ..text_table import format_time, print_table
 
 
 @click.group()
@@ -60,10 +59,11 @@ def log(
     if table is not None:
         options["key"] = json.dumps([int(part) if part.isdecimal() else part for part in key])
     query = urlencode({name: value for name, value in options.items() if value is not None})
-    found = server.request("GET", f"{_project_path(server, project)}/history?{query}")
-    versions = server.request("GET", f"{_project_path(server, project)}/versions")["versions"]
+    found = server.request("GET", f"{server.project_path(project)}/history?{query}")
+    versions = server.request("GET", f"{server.project_path(project)}/versions")["versions"]
     names = {each["version"]: each["name"] for each in versions}
-    projects = {each["id"]: each["name"] for each in server.request("GET", "/v1/projects")["projects"]}
+    sources = {each["source"]["project"] for each in found["commits"] if "source" in each}
+    projects = {id: _title(server, id) for id in sources}
     rows = []
     for each in found["commits"]:
         if "rows" in each:
@@ -73,9 +73,9 @@ def log(
         prefix = f"rollback to {each['restored']}: " if "restored" in each else ""
         if "source" in each:
             other = each["source"]
-            prefix = f"from {projects.get(other['project'], other['project'])}, version {other['version']}: "
+            prefix = f"from {projects[other['project']]}, version {other['version']}: "
         named = " ".join(f"[{text}]" for text in (names.get(each["v"]), each.get("tag")) if text)
-        rows.append((each["v"], _format_time(each["at"]), each["by"], f"{each['kind']}: {prefix}{description}", named))
+        rows.append((each["v"], format_time(each["at"]), each["by"], f"{each['kind']}: {prefix}{description}", named))
     print_table(("Version", "When", "Who", "What", ""), rows)
     if found["next"]:
         click.echo(f"show older commits with --before {found['next']}", err=True)
@@ -88,8 +88,8 @@ def log(
 @pass_server
 def versions(server: RemoteServer, project: str) -> None:
     """List the named versions."""
-    found = server.request("GET", f"{_project_path(server, project)}/versions")["versions"]
-    rows = [(each["version"], each["name"], _format_time(each["at"]), each["by"]) for each in found]
+    found = server.request("GET", f"{server.project_path(project)}/versions")["versions"]
+    rows = [(each["version"], each["name"], format_time(each["at"]), each["by"]) for each in found]
     print_table(("Version", "Name", "When", "Who"), rows)
 
 
@@ -101,7 +101,7 @@ def versions(server: RemoteServer, project: str) -> None:
 def name(server: RemoteServer, project: str, name: str, version: int | None) -> None:
     """Name a version and print its number."""
     body = {"name": name, **({} if version is None else {"version": version})}
-    click.echo(server.request("POST", f"{_project_path(server, project)}/versions", body)["version"])
+    click.echo(server.request("POST", f"{server.project_path(project)}/versions", body)["version"])
 
 
 @history.command()
@@ -113,7 +113,7 @@ def rename(server: RemoteServer, project: str, name: str, new_name: str) -> None
     """Rename a named version."""
     server.request(
         "PATCH",
-        f"{_project_path(server, project)}/versions/{_find_named_version(server, project, name)['id']}",
+        f"{server.project_path(project)}/versions/{_find_named_version(server, project, name)['id']}",
         {"name": new_name},
     )
 
@@ -125,7 +125,7 @@ def rename(server: RemoteServer, project: str, name: str, new_name: str) -> None
 def remove_name(server: RemoteServer, project: str, name: str) -> None:
     """Remove the name of a version. The version itself is kept."""
     server.request(
-        "DELETE", f"{_project_path(server, project)}/versions/{_find_named_version(server, project, name)['id']}"
+        "DELETE", f"{server.project_path(project)}/versions/{_find_named_version(server, project, name)['id']}"
     )
 
 
@@ -144,7 +144,7 @@ def diff(server: RemoteServer, project: str, start: str, end: str | None, as_jso
     if end is not None:
         query["to"] = _version(server, project, end)
     while True:
-        found = server.request("GET", f"{_project_path(server, project)}/diff?{urlencode(query)}")
+        found = server.request("GET", f"{server.project_path(project)}/diff?{urlencode(query)}")
         for row in found["rows"]:
             author = found["commits"][str(row["version"])]["by"]
             if as_json:
@@ -170,7 +170,7 @@ def rollback(server: RemoteServer, project: str, version: str, dry_run: bool, pa
     VERSION is a number or a name. The rollback is a new commit.
     """
     body = {"to": int(version) if version.isdecimal() else version, "dry_run": dry_run, "partial": partial}
-    result = server.request("POST", f"{_project_path(server, project)}/rollback", body)
+    result = server.request("POST", f"{server.project_path(project)}/rollback", body)
     _print_row_counts(result)
     for error in result["skipped"]:
         click.echo(f"not restored: {error_line(error)}", err=True)
@@ -195,7 +195,7 @@ def merge(server: RemoteServer, project: str, other: str, prefer: str | None, dr
     --dry-run to list all conflicts.
     """
     body = {"from": server.project(other)["id"], "prefer": prefer, "dry_run": dry_run, "tag": tag}
-    result = server.request("POST", f"{_project_path(server, project)}/merge", body)
+    result = server.request("POST", f"{server.project_path(project)}/merge", body)
     _print_row_counts(result)
     for each in result["conflicts"]:
         click.echo(f"conflict: {error_line(each)}", err=True)
@@ -216,7 +216,7 @@ def drop(server: RemoteServer, project: str, before: str, yes: bool) -> None:
     Their values and names are also removed from the backup. The current rows do not change, and forks keep their own
     copies.
     """
-    path = _project_path(server, project)
+    path = server.project_path(project)
     if not yes:
         click.confirm(f"Drop the history of {project} before {before}? This cannot be undone", abort=True, err=True)
     result = server.request("DELETE", f"{path}/history?{urlencode({'before': before})}")
@@ -234,12 +234,18 @@ def _print_row_counts(result: dict[str, Any]) -> None:
     click.echo("; ".join(counts) or "no differences")
 
 
-def _project_path(server: RemoteServer, project: str) -> str:
-    return f"/v1/projects/{server.project(project)['id']}"
+def _title(server: RemoteServer, id: str) -> str:
+    """The title of a project, or its id if it is deleted or hidden."""
+    try:
+        return str(server.project(id)["title"] or id)
+    except ServerError as problem:
+        if problem.status not in (401, 404):
+            raise
+        return id
 
 
 def _find_named_version(server: RemoteServer, project: str, name: str) -> dict[str, Any]:
-    for each in server.request("GET", f"{_project_path(server, project)}/versions")["versions"]:
+    for each in server.request("GET", f"{server.project_path(project)}/versions")["versions"]:
         if each["name"] == name:
             return dict(each)
     raise ServerError(f"there is no version named {name!r}; list them with `sharelite history versions`")
@@ -262,7 +268,3 @@ def _format_change(change: list[Any]) -> str:
 def _format_value(value: Any) -> str:
     text = json.dumps(value, ensure_ascii=False)
     return text if len(text) <= 60 else text[:57] + "..."
-
-
-def _format_time(at: int) -> str:
-    return time.strftime("%Y-%m-%d %H:%M", time.localtime(at / 1000))

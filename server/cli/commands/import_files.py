@@ -16,11 +16,13 @@ from urllib.parse import quote
 import click
 import httpx
 from rich.console import Console
+from rich.markup import escape
 
 from ..command_failed import CommandFailed
 from ..import_rows import import_rows
+from ..options import ProjectOptions, project_options
 from ..progress import progress_bar
-from ..remote_server import RETRIES, RETRY_SECONDS, RemoteServer, ServerError, server_options
+from ..remote_server import RETRIES, RETRY_SECONDS, RemoteServer, ServerError, server_options, workspace_path
 
 MAGIC = b"SQLite format 3\x00"
 POLL_SECONDS = 0.2
@@ -67,9 +69,9 @@ def _check_encoding(context: click.Context, option: click.Parameter, encoding: s
 
 @click.command("import")
 @click.argument("file", type=click.Path(exists=True, dir_okay=False, path_type=Path))
-@click.option("--name", help="The name of the new project. Default: the file name.")
-@click.option("--public", is_flag=True, help="Let anyone read the project.")
-@click.option("--into", help="Import rows into this existing project (id or name).")
+@click.option("--name", help="The NAME or WORKSPACE/NAME of the new project. Default without --title: the file name.")
+@project_options
+@click.option("--into", help="Import rows into this existing project (id, NAME or WORKSPACE/NAME).")
 @click.option("--table", help="With --into: the table to fill. Without it, the file must hold a whole project.")
 @click.option(
     "--triggers",
@@ -90,8 +92,6 @@ def _check_encoding(context: click.Context, option: click.Parameter, encoding: s
 @server_options
 def import_(
     file: Path,
-    name: str | None,
-    public: bool,
     into: str | None,
     table: str | None,
     triggers: bool,
@@ -100,6 +100,7 @@ def import_(
     replace: bool,
     url: str,
     token: str,
+    **options: Any,
 ) -> None:
     """Import a SQLite file as a new project, or rows from CSV, JSON, NDJSON or GeoJSON.
 
@@ -118,12 +119,14 @@ def import_(
     \b
     Examples:
       sharelite import places.db
+      sharelite import places.db --workspace acme --title "Places of 2030"
       sharelite import places.gpkg --name places --server https://data.example
       sharelite import cities.csv --into plan --table annotation
       sharelite import excel.csv --into plan --table annotation --encoding cp1252
       sharelite import points.geojson --into plan --table annotation --replace
       sharelite import plan.json --into plan
     """
+    new = ProjectOptions(**options)
     with RemoteServer(url, token) as server:
         with open(file, "rb") as opened:
             is_database = opened.read(16) == MAGIC
@@ -131,16 +134,19 @@ def import_(
         if into is not None:
             if is_database:
                 raise CommandFailed("a SQLite file is imported as a new project: omit --into")
-            if name is not None:
+            if option := next((name for name, value in options.items() if value not in (None, False)), None):
                 raise CommandFailed(
-                    "--name creates a new project and --into fills an existing one: use only one of them"
+                    f"--{option} is for a new project and --into fills an existing one: use only one of them"
                 )
             import_rows(server, file, into, table, "s" if replace else "i", encoding, triggers, decimal)
-        elif is_database:
-            _import_database(server, file, name or file.stem, public, triggers)
+            return
+        if new.name is None and not new.title:
+            new = new._replace(name=file.stem)
+        if is_database:
+            _import_database(server, file, new, triggers)
         elif extension == ".sql":
             with _database_from_sql(file) as database:
-                _import_database(server, database, name or file.stem, public, triggers)
+                _import_database(server, database, new, triggers)
         else:
             whole = ", or only --into to import a whole project" if extension in (".json", ".zip") else ""
             raise CommandFailed(f"{file} is not a SQLite file; to fill a table use --into and --table{whole}")
@@ -167,14 +173,16 @@ def _database_from_sql(text: Path) -> Iterator[Path]:
         yield database
 
 
-def _import_database(server: RemoteServer, file: Path, name: str, public: bool, triggers: bool) -> None:
+def _import_database(server: RemoteServer, file: Path, options: ProjectOptions, triggers: bool) -> None:
+    workspace, new = options.request()
+    path = f"{workspace_path(workspace)}/imports"
     with _consistent_copy(file) as whole, progress_bar() as progress:
         definitions = read_triggers(whole) if triggers else []
         size = whole.stat().st_size
         bar = progress.add_task("reading", total=size)
         digest = _hash(whole, lambda read: progress.update(bar, completed=read))
-        new = {"name": name, "size": size, "public": public}
-        found = _find_unfinished(server, name, size) or server.request("POST", "/v1/imports", new)
+        new["size"] = size
+        found = _find_unfinished(server, {**new, "workspace": workspace}) or server.request("POST", path, new)
         progress.update(bar, description="uploading", completed=found["received"])
         found = _upload(server, whole, found, lambda sent: progress.update(bar, completed=sent))
         found = server.request("POST", f"/v1/imports/{found['id']}/finish", {"hash": digest})
@@ -206,10 +214,12 @@ def _consistent_copy(file: Path) -> Iterator[Path]:
         yield copy
 
 
-def _find_unfinished(server: RemoteServer, name: str, size: int) -> dict[str, Any] | None:
-    """An interrupted import of a file with this name and size."""
+def _find_unfinished(server: RemoteServer, new: dict[str, Any]) -> dict[str, Any] | None:
+    """An interrupted import with the same workspace, title, name and size."""
     for each in server.request("GET", "/v1/imports")["imports"]:
-        if (each["name"], each["size"], each["state"]) == (name, size, "receiving"):
+        if each["state"] == "receiving" and all(
+            each[key] == new[key] for key in ("workspace", "title", "name", "size")
+        ):
             return dict(each)
     return None
 
@@ -246,7 +256,8 @@ def _print_report(found: dict[str, Any], triggers: dict[str, str | None]) -> Non
         if reason is not None:
             kinds[each["kind"]] += 1
             names.setdefault((each["kind"], reason), []).append(each["name"])
-    out.print(f"[bold]{found['name']}[/]: {_pluralize(len(rows), 'table')}, {_pluralize(sum(rows.values()), 'row')}")
+    title = escape(found["title"] or found["name"])
+    out.print(f"[bold]{title}[/]: {_pluralize(len(rows), 'table')}, {_pluralize(sum(rows.values()), 'row')}")
     if kinds:
         out.print(
             f"Not imported exactly: {', '.join(_pluralize(count, kind) for kind, count in kinds.items())}", style="dim"

@@ -8,7 +8,9 @@ from typing import Any
 
 import click
 
-from ..remote_server import RemoteServer, pass_server, server_options
+from ...common.names import split_project_name
+from ..options import JsonObject, ProjectOptions, project_options
+from ..remote_server import RemoteServer, pass_server, project_label, server_options, workspace_path
 from ..text_table import print_table
 
 
@@ -16,30 +18,43 @@ from ..text_table import print_table
 @server_options
 @click.pass_context
 def projects(context: click.Context, url: str, token: str | None) -> None:
-    """List, create, fork, rename and delete projects of a running server.
+    """List, create, fork, change and delete projects of a running server.
+
+    A project belongs to one workspace. It has an id, a title for its users, and optionally a name that is unique in
+    its workspace. All commands accept a PROJECT as its id, as WORKSPACE/NAME, or as a NAME in the workspace `default`.
+    With a link's token, or for a public project, use the id.
 
     \b
     Examples:
       sharelite projects list
       sharelite projects create plan --contract todo
-      sharelite projects create plan --contract contracts/todo.schema.json
-      sharelite projects create shop
+      sharelite projects create acme/plan --title "Harbour plan" --contract contracts/todo.schema.json
       sharelite projects fork plan "Plan B" --version 41
+      sharelite projects set acme/plan --title "Harbour plan 2030"
       sharelite projects delete plan
     """
     context.obj = context.with_resource(RemoteServer(url, token))
 
 
 @projects.command("list")
-@click.option("--json", "as_json", is_flag=True, help="Print the JSON response of the server.")
+@click.option("--workspace", help="List only this workspace. Default: all, including projects shared with you.")
+@click.option("--search", default="", metavar="TEXT", help="List only projects whose title contains this text.")
+@click.option("--sort", type=click.Choice(["created", "title"]), default="created", show_default=True)
+@click.option("--reverse", is_flag=True, help="Reverse the order.")
+@click.option("--json", "as_json", is_flag=True, help="Print all details as JSON.")
 @pass_server
-def list_(server: RemoteServer, as_json: bool) -> None:
-    """List the projects that you can read.
+def list_(server: RemoteServer, workspace: str | None, search: str, sort: str, reverse: bool, as_json: bool) -> None:
+    """List the projects that you can open. Being public does not put a project in the list.
 
     A project with an older version of its contract could not be upgraded, or was not opened since the contract changed.
     `sharelite contract push` shows why, and goes on.
+
+    \b
+    Examples:
+      sharelite projects list --workspace acme --search harbour --sort title
+      sharelite projects list --reverse --json
     """
-    found = server.request("GET", "/v1/projects")["projects"]
+    found = list(server.projects(workspace, q=search, sort="-" * reverse + sort))
     if as_json:
         click.echo(json.dumps(found, indent=2))
         return
@@ -48,50 +63,106 @@ def list_(server: RemoteServer, as_json: bool) -> None:
         size = "?" if each["size"] is None else f"{each['size'] // 1024:,}"
         version = each["problem"] or each["version"]
         contract = f"{each['contract'] or ''}{' (older version)' if each['outdated'] else ''}"
-        rows.append((each["name"], version, size, each["connections"], contract, each["id"]))
-    print_table(("Name", "Version", "KiB", "Online", "Contract", "Id"), rows)
+        names = (each["title"], each["workspace"], each["name"] or "")
+        rows.append((*names, version, size, each["connections"], contract, each["id"]))
+    print_table(("Title", "Workspace", "Name", "Version", "KiB", "Online", "Contract", "Id"), rows)
 
 
 @projects.command()
-@click.argument("name")
-@click.option("--contract", help="A contract on the server or a file. Without one, create tables with SQL.")
-@click.option("--public", is_flag=True, help="Let anyone read the project.")
+@click.argument("project")
 @pass_server
-def create(server: RemoteServer, name: str, contract: str | None, public: bool) -> None:
-    """Create a project and print its id."""
-    body: dict[str, Any] = {"name": name, "public": public}
+def show(server: RemoteServer, project: str) -> None:
+    """Print the details of a project as JSON, including its metadata and your role."""
+    click.echo(json.dumps(server.project(project), indent=2))
+
+
+@projects.command()
+@click.argument("name", required=False)
+@click.option("--contract", help="A contract on the server or a file. Without one, create tables with SQL.")
+@project_options
+@pass_server
+def create(server: RemoteServer, contract: str | None, **options: Any) -> None:
+    """Create a project and print its id.
+
+    Give it a NAME by which commands and programs find it, a --title, or both. Unless you choose a workspace, it is
+    created in `default`.
+
+    \b
+    Examples:
+      sharelite projects create shop
+      sharelite projects create acme/plan --contract todo
+      sharelite projects create --workspace acme --title "Q3: ideas?" --meta '{"folder": "Drafts"}'
+    """
+    workspace, body = ProjectOptions(**options).request()
+    if body["name"] is None and not body["title"]:
+        raise click.UsageError("give the project a NAME or a --title")
     if contract is not None:
         body["contract"] = contract
     if contract is not None and contract.endswith(".json"):
         from ...schema.contract_files import load
 
         body["contract"] = load(Path(contract))
-    project = server.request("POST", "/v1/projects", body)
-    click.echo(project["id"])
+    click.echo(server.request("POST", f"{workspace_path(workspace)}/projects", body)["id"])
 
 
 @projects.command()
 @click.argument("project")
-@click.argument("name")
+@click.argument("name", required=False)
 @click.option("--version", help="The version to fork: a number or the name of a version. Default: the current version.")
-@click.option("--public", is_flag=True, help="Let anyone read the project.")
+@project_options
 @pass_server
-def fork(server: RemoteServer, project: str, name: str, version: str | None, public: bool) -> None:
-    """Copy a project to a new project NAME and print its id. The copies change independently; use `sharelite history
-    merge` to merge changes back."""
-    origin: dict[str, Any] = {"project": server.project(project)["id"]}
+def fork(server: RemoteServer, project: str, version: str | None, **options: Any) -> None:
+    """Copy a project and print the id of the copy.
+
+    The copy stays in the workspace of the original unless you choose another. In the same workspace it is a fork, whose
+    changes `sharelite history merge` can merge back. Members and links are not copied. Without NAME and --title, the
+    copy gets the title of the original.
+
+    \b
+    Examples:
+      sharelite projects fork acme/plan "Plan B" --version 41
+      sharelite projects fork templates/office --workspace acme --title "Our new office"
+    """
+    original = server.project(project)
+    workspace, body = ProjectOptions(**options).request(original["workspace"])
+    if body["name"] is None and not body["title"]:
+        body["title"] = original["title"]
+    body["from"] = {"project": original["id"]}
     if version is not None:
-        origin["version"] = int(version) if version.isdecimal() else version
-    click.echo(server.request("POST", "/v1/projects", {"name": name, "public": public, "from": origin})["id"])
+        body["from"]["version"] = int(version) if version.isdecimal() else version
+    click.echo(server.request("POST", f"{workspace_path(workspace)}/projects", body)["id"])
 
 
-@projects.command()
+@projects.command("set")
 @click.argument("project")
-@click.argument("name")
+@click.option("--title", help="The title that users see: any text.")
+@click.option("--name", help="The name by which commands and programs find it; unique in its workspace.")
+@click.option("--no-name", is_flag=True, help="Remove the name.")
+@click.option("--meta", type=JsonObject(), help="Replace all metadata.")
+@click.option("--public/--private", default=None, help="Whether anyone who knows its id can read the project.")
 @pass_server
-def rename(server: RemoteServer, project: str, name: str) -> None:
-    """Rename a project (id or name)."""
-    server.request("PATCH", f"/v1/projects/{server.project(project)['id']}", {"name": name})
+def set_(server: RemoteServer, project: str, no_name: bool, **options: Any) -> None:
+    """Change the title, name or metadata of a project, or make it public. Its id and workspace never change.
+
+    \b
+    Examples:
+      sharelite projects set acme/plan --title "Harbour plan 2030" --public
+      sharelite projects set acme/plan --name harbour
+      sharelite projects set acme/harbour --meta '{"tags": ["final"]}'
+    """
+    changes = {name: value for name, value in options.items() if value is not None}
+    if no_name and "name" in changes:
+        raise click.UsageError("give either --name or --no-name")
+    if not changes and not no_name:
+        raise click.UsageError("nothing to change: give --title, --name, --no-name, --meta, --public or --private")
+    found = server.project(project)
+    if no_name:
+        changes["name"] = None
+    elif "name" in changes:
+        workspace, changes["name"] = split_project_name(changes["name"], found["workspace"])
+        if workspace != found["workspace"]:
+            raise click.UsageError("a project stays in its workspace; copy it with `sharelite projects fork`")
+    server.request("PATCH", f"/v1/projects/{found['id']}", changes)
 
 
 @projects.command()
@@ -99,8 +170,8 @@ def rename(server: RemoteServer, project: str, name: str) -> None:
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
 @pass_server
 def delete(server: RemoteServer, project: str, yes: bool) -> None:
-    """Delete a project (id or name) with its whole history."""
+    """Delete a project with its whole history."""
     found = server.project(project)
     if not yes:
-        click.confirm(f"Delete {found['name']!r} (version {found['version']}) and its history?", abort=True)
+        click.confirm(f"Delete {project_label(found)}, now at version {found['version']}, and its history?", abort=True)
     server.request("DELETE", f"/v1/projects/{found['id']}")

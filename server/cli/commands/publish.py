@@ -39,7 +39,8 @@ VIEWER = ("viewer.js", "viewer-worker.js", "sqlite3.wasm", "sharelite.js", "patt
 )
 @click.option("--viewer", is_flag=True, help="Also write client/viewer.js for pages without a bundler.")
 def publish(project: str, folder: Path, url: str, token: str | None, data: Path | None, viewer: bool) -> None:
-    """Publish the current version of PROJECT (id or name) to the folder DIR, for any static web server or bucket.
+    """Publish the current version of PROJECT (id, NAME or WORKSPACE/NAME) to the folder DIR, for any static web server
+    or bucket.
 
     Writes an immutable file <version>-<hash>.db and then latest.json, which names it. Files of earlier versions are
     kept: delete them when no page uses them any more.
@@ -47,7 +48,7 @@ def publish(project: str, folder: Path, url: str, token: str | None, data: Path 
     \b
     Examples:
       sharelite publish "Harbour plan" public
-      sharelite publish plan public --url https://sharelite.example
+      sharelite publish acme/plan public --url https://sharelite.example
       sharelite publish plan public --data data
       sharelite publish plan public --viewer
     """
@@ -72,7 +73,7 @@ def _from_server(server: RemoteServer, project: str, folder: Path) -> None:
         snapshot = server.request("GET", f"/v1/projects/{found['id']}/snapshot")
         # A server mounted under a path includes it in the URL; behind a proxy that strips the path, it does not.
         with server.stream(snapshot["url"].removeprefix(prefix)) as response:
-            write(folder, found["name"], snapshot, response.pieces())
+            write(folder, found["title"], snapshot, response.pieces())
 
     try:
         attempt()
@@ -89,22 +90,22 @@ async def _from_data(data: Path, project: str, folder: Path) -> None:
         async with catalog.hold(record.id) as opened:
             snapshot = await opened.snapshot()
             try:
-                _write_snapshot(folder, record.label, snapshot, catalog.snapshot_stores.chunks)
+                _write_snapshot(folder, record.shown_title, snapshot, catalog.snapshot_stores.chunks)
             except Damaged as problem:  # the next snapshot rebuilds the damaged chunk
                 snapshots = catalog.snapshot_stores.of(record.id)
                 snapshots.report_damage(problem)
-                _write_snapshot(folder, record.label, await opened.snapshot(), catalog.snapshot_stores.chunks)
+                _write_snapshot(folder, record.shown_title, await opened.snapshot(), catalog.snapshot_stores.chunks)
                 snapshots.retire_damaged(snapshot, problem)
 
 
-def _write_snapshot(folder: Path, name: str, snapshot: Snapshot, chunks: ChunkStore) -> None:
+def _write_snapshot(folder: Path, title: str, snapshot: Snapshot, chunks: ChunkStore) -> None:
     manifest = snapshot.manifest
     pieces = (chunks.read(manifest.chunk(index)) for index in range(manifest.count()))
-    write(folder, name, describe(snapshot, ""), pieces)
+    write(folder, title, describe(snapshot, ""), pieces)
 
 
 def write(
-    folder: Path, name: str, snapshot: dict[str, Any], pieces: Iterable[bytes], files: Files | None = None
+    folder: Path, title: str, snapshot: dict[str, Any], pieces: Iterable[bytes], files: Files | None = None
 ) -> None:
     """Write and verify the database file, then latest.json, which is therefore always valid. Raises Damaged if the
     content does not match its hash."""
@@ -131,7 +132,7 @@ def write(
         temporary.unlink(missing_ok=True)
     files.sync_folder(folder)
     members = ("project", "epoch", "version", "seq", "size", "page_size", "hash")
-    latest = {"format": FORMAT, "name": name, "url": file, **{member: snapshot[member] for member in members}}
+    latest = {"format": FORMAT, "title": title, "url": file, **{member: snapshot[member] for member in members}}
     files.write(folder / LATEST, json.dumps(latest, indent=2).encode() + b"\n")
     click.echo(str(path))
 

@@ -32,7 +32,7 @@ def sql(
     url: str,
     token: str | None,
 ) -> None:
-    """Run SQL on a PROJECT (id or name) of a running server.
+    """Run SQL on a PROJECT (id, NAME or WORKSPACE/NAME) of a running server.
 
     Without SQL, this starts a prompt with history and completion; type .help for its commands. If stdin is not a
     terminal, it is read as a script, which stops with exit status 1 at the first error.
@@ -40,7 +40,7 @@ def sql(
     \b
     Examples:
       sharelite sql plan
-      sharelite sql plan "SELECT count(*) FROM todo"
+      sharelite sql acme/plan "SELECT count(*) FROM todo"
       sharelite sql plan --mode csv < report.sql > report.csv
       sharelite sql plan --at 41 "SELECT * FROM todo"
     """
@@ -97,7 +97,7 @@ def _run_interactive(shell: Shell) -> None:
     while not shell.finished:
         running = False
         try:
-            completer = WordCompleter(shell.words() if not shell.in_transaction else [])
+            completer = WordCompleter(shell.words() if not shell.in_transaction else [], shell.project_names)
             text = session.prompt(shell.prompt, completer=completer)
             while not is_command(text) and text.strip() and not complete_statement(text):
                 text += "\n" + session.prompt("   ...> ", completer=completer)

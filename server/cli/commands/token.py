@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import json
 import os
-import re
 import secrets
 from collections.abc import Sequence
 from pathlib import Path
@@ -16,22 +15,7 @@ import click
 from ...access.auth import WorkspaceRole, is_valid_edit_right, is_valid_user
 from ...access.tokens import Grants, issue, load_keys
 from ...common.names import is_project_id, is_workspace_name
-
-UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
-
-
-class Duration(click.ParamType[int]):
-    """A duration such as 30m, 8h or 7d, in seconds."""
-
-    name = "span"
-
-    def convert(self, value: str | int, param: click.Parameter | None, context: click.Context | None) -> int:
-        if isinstance(value, int):
-            return value
-        match = re.fullmatch(r"([1-9][0-9]{0,5})([smhd])", value)
-        if not match:
-            self.fail(f"{value!r} is not a duration; use a format like 30m, 8h or 7d", param, context)
-        return int(match[1]) * UNITS[match[2]]
+from ..options import Duration
 
 
 @click.command()

@@ -133,14 +133,14 @@ def test_an_invalid_contract_is_reported_with_file_and_pointer(tmp_path: Path) -
 
 def test_a_token_from_the_command_line_is_accepted(tmp_path: Path) -> None:  # P1
     keys = tmp_path / "keys.json"
-    rights = ("--user", "ada", "--project", "a-*", "--role", "reader", "--expires", "5m")
+    rights = ("--user", "ada", "--workspace", "default", "--role", "reader", "--expires", "5m")
     created = run("token", "--key", str(keys), "--create", *rights)
     assert created.exit_code == 0, created.output
     assert stat.S_IMODE(keys.stat().st_mode) == 0o600
     token = created.stdout.strip()
     with RunningServer(tmp_path / "data", "--keys", str(keys)) as server:
         headers = {"authorization": f"Bearer {token}"}
-        assert server.request("GET", "/v1/projects", headers=headers) == (200, {"projects": []})
+        assert server.request("GET", "/v1/projects", headers=headers) == (200, {"projects": [], "next": None})
         assert server.request("GET", "/v1/projects")[0] == 401
         body = {"name": "a-1", "contract": NOTES}
         assert server.request("POST", "/v1/projects", body, headers)[0] == 403
@@ -148,12 +148,13 @@ def test_a_token_from_the_command_line_is_accepted(tmp_path: Path) -> None:  # P
 
 
 def test_a_token_can_grant_partial_edit_rights(tmp_path: Path) -> None:  # P6
-    rights = ("token", "--key", str(tmp_path / "keys.json"), "--create", "--user", "eva", "--project", "plan")
+    plan = "a" * 32
+    rights = ("token", "--key", str(tmp_path / "keys.json"), "--create", "--user", "eva", "--project", plan)
     created = run(*rights, "--edits", "wall.status", "--edits", "comment@author")
     claims = jwt.decode(created.stdout.strip(), options={"verify_signature": False})
-    assert (claims["projects"], claims["edits"]) == ({"plan": "reader"}, {"plan": ["wall.status", "comment@author"]})
+    assert (claims["projects"], claims["edits"]) == ({plan: "reader"}, {plan: ["wall.status", "comment@author"]})
     assert "comment@author" in run(*rights, "--edits", "comment@").output
-    assert "can edit everything" in run(*rights, "--role", "owner", "--edits", "wall").output
+    assert "applies to readers only" in run(*rights, "--role", "owner", "--edits", "wall").output
 
 
 @pytest.mark.parametrize("expires", ["0m", "5", "1y", "-1h", "1.5h"])
@@ -174,14 +175,14 @@ def test_projects_are_created_listed_renamed_and_deleted(tmp_path: Path) -> None
         id = run(*at, "create", "plan", "--contract", str(tmp_path / "notes.json")).stdout.strip()
         listed = run(*at, "list").stdout
         assert "plan" in listed and id in listed
-        assert run(*at, "rename", "plan", "plan B").exit_code == 0
+        assert run(*at, "set", "plan", "--name", "plan B").exit_code == 0
         (found,) = json.loads(run(*at, "list", "--json").stdout)
         assert (found["id"], found["name"]) == (id, "plan B")
         assert run(*at, "delete", id, "--yes").exit_code == 0
         assert json.loads(run(*at, "list", "--json").stdout) == []
         missing = run(*at, "delete", "plan", "--yes")
         assert "there is no project 'plan'" in str(missing.exception)
-        bad = run(*at, "create", "a/b", "--contract", str(tmp_path / "notes.json"))
+        bad = run(*at, "create", "a/b/c", "--contract", str(tmp_path / "notes.json"))
         assert "/name" in str(bad.exception)
 
 

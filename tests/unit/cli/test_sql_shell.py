@@ -193,7 +193,7 @@ def test_terminal_control_characters_are_escaped(server: ServerThread, plan: str
 )
 def test_tab_completes_names_as_valid_sql_identifiers(text: str, prefix: str, found: list[str]) -> None:
     words = ["SELECT", "ORDER", "text", '"text.font"', '"order"', '"a ""b"" c"', "ämter"]
-    assert completions(text, words) == (prefix, found)
+    assert completions(text, words, lambda prefix: []) == (prefix, found)
 
 
 def test_completion_interrupts_and_history_work_in_a_real_terminal(

@@ -170,7 +170,7 @@ def test_a_project_is_published_as_plain_files_from_a_server(tmp_path: Path) -> 
         described = server.http.get(f"/v1/projects/{project}/snapshot").json()
     latest = json.loads((tmp_path / "out/latest.json").read_text())
     file = f"{described['version']}-{described['hash']}.db"
-    assert latest == {**described, "url": file, "format": 1, "name": "plan"}
+    assert latest == {**described, "url": file, "format": 1, "title": "plan"}
     assert sorted(path.name for path in (tmp_path / "out").iterdir()) == sorted([file, "latest.json"])
     with closing(sqlite3.connect(tmp_path / "out" / file)) as plain:
         assert plain.execute("PRAGMA integrity_check").fetchone() == ("ok",)

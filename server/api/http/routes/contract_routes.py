@@ -50,7 +50,9 @@ class PushedProject(Struct):
     """
 
     id: str
-    name: str
+    workspace: str
+    title: str
+    name: str | None
     version: int
     summary: tuple[str, ...]
     steps: tuple[str, ...]
@@ -85,5 +87,10 @@ async def put_contract(call: RouteCall, body: dict[str, Any], query: ContractPus
     name = call.request.path_params["name"]
     stored = await call.catalog.push_contract(name, body, dry_run=query.dry_run, lose_data=query.lose_data)
     call.status = 201 if stored.is_new else 200
-    projects = [PushedProject(each.record.id, each.record.label, **asdict(each.report)) for each in stored.upgrades]
+    projects = []
+    for each in stored.upgrades:
+        record = each.record
+        projects.append(
+            PushedProject(record.id, record.workspace, record.shown_title, record.name, **asdict(each.report))
+        )
     return PushedContract(**asdict(ContractInfo.of(stored.record)), projects=projects)

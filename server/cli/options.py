@@ -1,0 +1,70 @@
+"""Options that several commands share."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+import click
+import msgspec
+
+from ..common.names import DEFAULT_WORKSPACE, split_project_name
+
+UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
+
+
+class Duration(click.ParamType[int]):
+    """A duration such as 30m, 8h or 7d, in seconds."""
+
+    name = "span"
+
+    def convert(self, value: str | int, param: click.Parameter | None, context: click.Context | None) -> int:
+        if isinstance(value, int):
+            return value
+        match = re.fullmatch(r"([1-9][0-9]{0,5})([smhd])", value)
+        if not match:
+            self.fail(f"{value!r} is not a duration; use a format like 30m, 8h or 7d", param, context)
+        return int(match[1]) * UNITS[match[2]]
+
+
+class JsonObject(click.ParamType[dict[str, Any]]):
+    name = "json"
+
+    def convert(
+        self, value: str | dict[str, Any], param: click.Parameter | None, context: click.Context | None
+    ) -> dict[str, Any]:
+        if isinstance(value, dict):
+            return value
+        try:
+            return msgspec.json.decode(value, type=dict[str, Any])
+        except msgspec.DecodeError as problem:
+            self.fail(f"""{problem}; give a JSON object such as '{{"tags": ["draft"]}}'""", param, context)
+
+
+class ProjectOptions(NamedTuple):
+    """The values of `project_options`, and the name of the new project, which may be `workspace/name`."""
+
+    name: str | None
+    workspace: str | None
+    title: str | None
+    meta: dict[str, Any] | None
+    public: bool
+
+    def request(self, default: str = DEFAULT_WORKSPACE) -> tuple[str, dict[str, Any]]:
+        """The workspace, or `default` if none was given, and the members of the request that describe the project."""
+        workspace, name = self.workspace or default, None
+        if self.name is not None:
+            workspace, name = split_project_name(self.name, workspace)
+        if self.workspace not in (None, workspace):
+            raise click.UsageError(f"the name {self.name!r} and --workspace {self.workspace} disagree; omit one")
+        return workspace, {"name": name, "title": self.title or "", "meta": self.meta or {}, "public": self.public}
+
+
+def project_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Add the options that describe a new project to a command."""
+    title = click.option("--title", help="The title that users see: any text. Default: the name.")
+    workspace = click.option("--workspace", help="The workspace of the new project, unless its name has one.")
+    meta = click.option("--meta", type=JsonObject(), help="Your own data about the project, such as tags.")
+    public = click.option("--public", is_flag=True, help="Let anyone who knows its id read the project.")
+    return title(workspace(meta(public(command))))
