@@ -103,7 +103,7 @@ def test_the_commands_of_the_readme_work(server: RunningServer) -> None:
     for line in lines(README):
         if NOT_RUN.match(line):
             continue
-        done = shell(server, line.replace("/ID/", f"/{harbour}/").removesuffix("&"))
+        done = shell(server, re.sub(r"\bID\b", harbour, line).removesuffix("&"))
         rejected = "# rejected" in line
         assert done.returncode == rejected and "Traceback" not in done.stderr, (line, done.stdout, done.stderr)
         replies[line] = done.stdout + done.stderr
