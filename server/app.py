@@ -36,6 +36,7 @@ from .backup.restore_service import RestoreService
 from .catalog.catalog import Catalog
 from .catalog.catalog_records import NodeRecord
 from .catalog.history_eraser import HistoryEraser
+from .catalog.history_retention import HistoryRetention
 from .catalog.log_follower import LogFollower
 from .catalog.project_folders import NodeResources
 from .catalog.snapshot_maintenance import SnapshotMaintenance
@@ -307,8 +308,8 @@ class Sharelite(Starlette):
         stack.push_async_callback(imports.close)
         imports.expire_regularly()
         jobs: list[LogFollower] = [SnapshotMaintenance(catalog, settings.snapshots, workers.reads), texts]
-        jobs.append(HistoryEraser(catalog))
         jobs += webhooks.jobs
+        jobs += [HistoryEraser(catalog), HistoryRetention(catalog, settings.backup_policy.days)]
         if backup is not None:
             jobs.append(backup.scheduler)
         jobs.append(services.workspace_deletion)

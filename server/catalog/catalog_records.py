@@ -24,7 +24,7 @@ CONTRACT: dict[str, Any] = {
     "properties": {
         "workspace": {
             "type": "array",
-            "x-sql": {"key": "name", "index": ["deleting"]},
+            "x-sql": {"key": "name", "index": ["deleting", ["retention_days", "name"]]},
             "items": {
                 "type": "object",
                 "required": ["name"],

@@ -5,10 +5,10 @@ from __future__ import annotations
 import secrets
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 import apsw
 
@@ -33,6 +33,8 @@ from ..sync.history.named_versions import list_named_versions
 from ..sync.log.dropped_history import dropped_version
 from ..sync.log.project_log import last_commit_time, published_snapshots
 from ..sync.mutations.server_functions import ServerFunction
+
+T = TypeVar("T")
 
 CATALOG_ID = "0" * 32
 #: Folder in which restored projects are prepared; suffix of the folder that one replaces; and the file that marks a
@@ -205,6 +207,11 @@ class ProjectFolders(ABC):
                 return {named_version.version for named_version in list_named_versions(reader)}
         except apsw.CantOpenError:  # it was just deleted
             return set()
+
+    def read_log(self, project: str, function: Callable[[apsw.Connection], T]) -> T:
+        """Run a function with a read-only connection to a project's log. Raises Damaged and apsw errors."""
+        with self._files.reading_log(self._folder(project)) as reader:
+            return function(reader)
 
     def was_published(self, project: str, version: int, hash: str) -> bool:
         """Whether a snapshot was ever published, according to the log. True if the log no longer knows."""

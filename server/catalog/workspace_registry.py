@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Iterator
 from typing import Any
 from weakref import WeakValueDictionary
 
@@ -29,6 +30,14 @@ class WorkspaceRegistry:
         """The next workspaces, by name."""
         rows = self._rows.select("SELECT * FROM workspace WHERE name > ? ORDER BY name LIMIT ?", after, limit)
         return [to_record(row, WorkspaceRecord) for row in rows]
+
+    def with_retention(self) -> Iterator[str]:
+        """The workspaces that have a retention period. They are read in pages, so you can await between them."""
+        sql = "SELECT retention_days, name FROM workspace WHERE (retention_days, name) > (?, ?) ORDER BY 1, 2 LIMIT 200"
+        after = (0.0, "")
+        while rows := self._rows.select(sql, *after):
+            yield from (row["name"] for row in rows)
+            after = (rows[-1]["retention_days"], rows[-1]["name"])
 
     async def update(self, name: str, by: str, **settings: Any) -> None:
         """Change some settings. This creates the workspace if necessary."""

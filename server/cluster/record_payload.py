@@ -48,7 +48,9 @@ class ProposedEntry(Struct, frozen=True, gc=False, array_like=True):
 
     def fits(self, log: LogHead) -> bool:
         """Whether the log is at the position this record was made for. If not, the record is already applied or
-        superseded."""
+        superseded. A start record stands for all entries up to its own, so it fits any shorter log."""
+        if self.kind == "start":
+            return log.seq < self.seq
         return self.base_seq == log.seq and self.base == log.digest[:DIGEST_BYTES]
 
     def contradicts(self, log: LogHead) -> bool:

@@ -10,6 +10,7 @@ import asyncio
 import json
 import logging
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 import apsw
@@ -19,7 +20,15 @@ from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ContractRecord, NodeRecord
 from ..catalog.project_folders import CATALOG_ID, FilesNotHere
 from ..cluster.cluster_replicator import ClusterReplicator
-from ..common.errors import Damaged, MutationOutcomeUnknown, NotLeading, NotWritable, Quarantined, ShareliteError
+from ..common.errors import (
+    CursorGone,
+    Damaged,
+    MutationOutcomeUnknown,
+    NotLeading,
+    NotWritable,
+    Quarantined,
+    ShareliteError,
+)
 from ..common.model import Change
 from ..project.project import Project
 from ..sync.wire_format import decode_commit
@@ -53,6 +62,7 @@ class ReplicatedCatalog:
         self._changed = asyncio.Event()
         self._follow_task: asyncio.Task[None] | None = None
         self._sweep_task: asyncio.Task[None] | None = None
+        self._sweep_due = asyncio.Event()
         self._opening: dict[str, asyncio.Task[None]] = {}
 
     async def start(self) -> None:
@@ -69,12 +79,15 @@ class ReplicatedCatalog:
         """Delete the files of deleted projects. The node may have missed a deletion or been stopped during one. Files
         that the catalog does not know stay, because their project may be about to arrive."""
         while True:
+            self._sweep_due.clear()
             try:
                 async for project in self._replicas.deleted_folders():
                     await self._remove(project)
             except (ShareliteError, OSError) as problem:
                 logger.warning("the files of deleted projects stay for now: %s", problem)
-            await asyncio.sleep(SWEEP_SECONDS)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(SWEEP_SECONDS):
+                    await self._sweep_due.wait()
 
     async def _remove(self, project: str) -> None:
         self._cluster.apply_queue(project).close()
@@ -174,14 +187,28 @@ class ReplicatedCatalog:
         try:
             while True:
                 while self._applied_version < own.version:
-                    for commit in await own.commits(self._applied_version):
-                        for change in decode_commit(commit.json).changes:
-                            await self._apply_change(change)
-                        self._applied_version = commit.version
+                    await self._apply_commits(own)
                     self._notify()
                 await self._wait_for_change()
         finally:
             subscription.close()
+
+    async def _apply_commits(self, own: Project) -> None:
+        """Apply the next commits. If they were dropped while this node was away, read the current rows instead."""
+        try:
+            commits = await own.commits(self._applied_version)
+        except CursorGone:
+            version = own.version
+            await self._catalog.read_contracts_and_nodes()
+            self._applied_version = version
+            self._sweep_due.set()
+            for listener in self.on_nodes_change:
+                listener()
+            return
+        for commit in commits:
+            for change in decode_commit(commit.json).changes:
+                await self._apply_change(change)
+            self._applied_version = commit.version
 
     async def _apply_change(self, change: Change) -> None:
         new: dict[str, Any] = dict(change.new or {})

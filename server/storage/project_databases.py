@@ -308,6 +308,7 @@ class ProjectDatabases:
             self._files.copy(self.base_path(base.hash), self.data_path, base.hash, base.snapshot)
         else:
             self._chunks.assemble(decode(manifest, str(self.base_snapshot(base.hash))), self.data_path)
+        self.writer()  # turns on the write-ahead log, which readers expect
         self.generation += 1  # last, so that readers keep the former file until there is a new one
 
     def truncate_wal(self) -> bool:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from sharelite.catalog.project_folders import CATALOG_ID
 from sharelite.config import BackupPolicy
 from sharelite.replication import file_copies
 from sharelite.storage.folder_store import open_backup
@@ -14,7 +16,7 @@ from tests.support.backup_stores import backup_index
 from tests.support.http_project import HttpProject
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.markers import files_with, is_erased, sweep_chunks
-from tests.support.replicas import corrupt, digests, take_offline, trim, wait_until_repaired, write
+from tests.support.replicas import corrupt, digests, take_offline, trim, wait_until_deleted, wait_until_repaired, write
 from tests.support.waiting import wait_for
 
 MARKER = "zq7marker"
@@ -93,3 +95,32 @@ def test_a_project_without_its_history_is_restored_to_all_nodes(tmp_path: Path) 
         restored = answer.raise_for_status().json()["id"]
         assert write(cluster, "b", restored, "one") == 2
         assert [rows(cluster, node, restored) for node in "abc"] == [[["two"]]] * 3
+
+
+@pytest.mark.parametrize("is_empty", [False, True])
+def test_a_node_catches_up_with_a_catalog_that_dropped_its_history(
+    cluster: InProcessCluster, is_empty: bool
+) -> None:  # H20, K10
+    deleted = cluster["a"].project(MARKER)
+    assert rows(cluster, "c", deleted) == []
+    take_offline(cluster, "c")
+    if is_empty:
+        for name in ("catalog", "projects"):
+            shutil.rmtree(cluster.folder / "c" / name)
+        (cluster.folder / "c" / "synced-index").unlink(missing_ok=True)
+    cluster["a"].http.delete(f"/v1/projects/{deleted}").raise_for_status()
+    plan = HttpProject(cluster["a"])
+    own = cluster.node("a").catalog.own
+    assert own is not None
+    cluster.run("a", own.history.drop(own.version))
+    wait_for(lambda: all(is_erased(cluster.folder / node, CATALOG_ID) for node in "ab"))
+    trim(cluster, "a", "b")
+
+    cluster.start("c")
+
+    assert rows(cluster, "c", plan.id) == []
+    assert cluster["c"].http.get(f"/v1/contracts/{plan.contract}").status_code == 200
+    wait_until_deleted(cluster, "c", deleted)
+    wait_for(lambda: is_erased(cluster.folder / "c", CATALOG_ID))
+    assert files_with(MARKER, cluster.folder) == []
+    assert rows(cluster, "c", cluster["c"].project()) == []

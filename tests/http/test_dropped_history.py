@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -9,15 +11,19 @@ from typing import Any
 import pytest
 
 from sharelite.backup.garbage_collection import sweep
+from sharelite.backup.project_restorer import Unrestorable, no_progress
+from sharelite.backup.restore_all import restore_everything
 from sharelite.catalog.data_verifier import Verifier
+from sharelite.catalog.project_folders import CATALOG_ID
 from sharelite.config import BackupPolicy
+from sharelite.storage.files import Files
 from sharelite.storage.folder_store import open_backup
 from tests.http.test_merge import fork, merge, request_merge
 from tests.support.backup_stores import backup_index, wait_for_backup
 from tests.support.command_line import output_of
 from tests.support.http_project import HttpProject, error
 from tests.support.markers import files_with, is_erased, sweep_chunks
-from tests.support.server_thread import ServerThread
+from tests.support.server_thread import TIMEOUT, ServerThread
 from tests.support.waiting import wait_for
 
 MARKER = "zq7marker"
@@ -180,3 +186,23 @@ def test_the_rows_are_rebuilt_from_what_remains(tmp_path: Path) -> None:  # H14,
         path.unlink()
     with ServerThread(tmp_path) as server:
         assert HttpProject.existing(server, plan.id).rows(NOTES) == rows
+
+
+def test_everything_is_restored_after_the_catalog_dropped_its_history(tmp_path: Path) -> None:  # H17, H20
+    address = str(tmp_path / "backup")
+    backup = open_backup(address)
+    with ServerThread(tmp_path / "data", backup=address, backup_policy=BACKUP) as server:
+        too_early = time.time_ns() // 1_000_000 - 1
+        plan = HttpProject(server, contract())
+        plan.do(["i", "note", ["a"], {"text": "one"}])
+        own = server.app.state.backend.services.catalog.own
+        asyncio.run_coroutine_threadsafe(own.history.drop(own.version), server.loop).result(TIMEOUT)
+        wait_for(lambda: (index := backup_index(backup, CATALOG_ID)) and index.start)
+        wait_for_backup(backup, plan.id, 2)
+    with pytest.raises(Unrestorable, match="history was dropped"):
+        restore_everything(backup, Files(), tmp_path / "early", too_early, no_progress)
+    restore_everything(backup, Files(), tmp_path / "restored", None, no_progress)
+    with ServerThread(tmp_path / "restored", backup=address, backup_policy=BACKUP) as server:
+        restored = HttpProject.existing(server, plan.id)
+        wait_for_backup(backup, plan.id, restored.do(["i", "note", ["b"], {}]))
+        assert restored.rows(NOTES) == [["a", "one"], ["b", None]]

@@ -7,6 +7,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
+from sharelite.catalog.project_folders import CATALOG_ID
 from sharelite.storage.snapshots.snapshot_store import SnapshotStores
 
 
@@ -32,5 +33,5 @@ def sweep_chunks(stores: SnapshotStores, data: Path) -> None:
 
 def is_erased(data: Path, project: str) -> bool:
     """Whether a node has removed the dropped history of a project from its files."""
-    folder = data / "projects" / project
+    folder = data / "catalog" if project == CATALOG_ID else data / "projects" / project
     return not (folder / "erasing").exists() and len(list(folder.glob("base-*.db"))) == 2

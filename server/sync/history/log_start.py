@@ -54,6 +54,11 @@ def commit_time(log: apsw.Connection, version: int) -> int | None:
     return entry_time(log.execute(BODY_AT, (seq - part_count(body) + 1,)).get if kind == "part" else body)
 
 
+def oldest_commit_time(log: apsw.Connection) -> int | None:
+    """Return the time of the oldest commit that can be dropped; None if there is only one version."""
+    return commit_time(log, max(1, dropped_version(log)) + 1)
+
+
 def version_at(log: apsw.Connection, at: int) -> int:
     """Return the version that was current at a time, but at least the first one that the project still has."""
     first = max(1, dropped_version(log))
