@@ -130,10 +130,15 @@ class Sql(Struct, frozen=True):
 
 
 class FunctionCall(Struct, frozen=True):
-    """A call of a named server function with its arguments (parsed JSON)."""
+    """A call of a named server function with its arguments (parsed JSON).
+
+    `role` and `workspace` never come from the push: the node that authorizes the mutation sets them.
+    """
 
     name: str
     args: Mapping[str, Any]
+    role: str = ""
+    workspace: str = ""
 
 
 class MergeSource(Struct, frozen=True, gc=False):

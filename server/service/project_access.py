@@ -145,7 +145,7 @@ class ProjectAccess:
 
     async def mutate(self, mutation: Mutation) -> Outcome:
         """Commit a mutation, or record why it is rejected. Raises NotProcessed."""
-        mutation = authorize_mutation(mutation, *self.require(ProjectAction.MUTATE))
+        mutation = authorize_mutation(mutation, *self.require(ProjectAction.MUTATE), self.record.workspace)
         counter = self.services.metrics.mutations
         try:
             async with self._open() as project:

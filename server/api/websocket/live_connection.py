@@ -225,6 +225,7 @@ class LiveConnection:
                 snapshot=Raw(msgspec.json.encode(snapshot)),
                 edits=edits,
                 gone=cursor_gone,
+                workspace=access.record.workspace,
             )
         )
         self._reserve_client_id()  # the rights may have changed since an earlier greeting

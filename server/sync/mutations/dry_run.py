@@ -16,7 +16,6 @@ from msgspec import Struct
 
 from ...common.errors import BatchTooLarge, Rejected
 from ...common.model import (
-    Body,
     Change,
     Edit,
     FunctionCall,
@@ -40,7 +39,7 @@ from . import row_sql
 from .change_capture import ChangeCapture
 from .commit_limits import MAX_BYTES, check_commit_limits
 from .edit_rights import check_edit_rights
-from .function_transaction import Runner, Transaction, run_sql
+from .function_transaction import Caller, Runner, Transaction, run_sql
 from .row_checks import RowChecks
 from .row_operations import RowOperations
 from .server_functions import ServerFunction
@@ -265,7 +264,7 @@ class DryRun:
         body = mutation.body
         is_current = mutation.contract is None
         try:
-            skipped, results = self._execute(body)
+            skipped, results = self._execute(mutation)
             # Most mutations are one update of one row. Its captured change is then complete.
             plain = type(body) is Edit and len(body.operations) == 1 and not self._has_triggers
             is_single_update = plain and len(self._changes) == 1 and self._changes[0].op == "u"
@@ -298,8 +297,9 @@ class DryRun:
         self._batch_bytes += size
         return changes
 
-    def _execute(self, body: Body) -> tuple[list[tuple[str, Key]], tuple[Result, ...] | None]:
+    def _execute(self, mutation: Mutation) -> tuple[list[tuple[str, Key]], tuple[Result, ...] | None]:
         """Execute the mutation. Returns the skipped rows, and the results of its SQL statements if requested."""
+        body = mutation.body
         if isinstance(body, Edit):
             with (
                 nullcontext() if body.triggers or not self._has_triggers else without_stored_triggers(self._connection)
@@ -313,7 +313,10 @@ class DryRun:
         if function is None:
             available = ", ".join(sorted(self._functions)) or "none"
             raise Rejected("unknown_function", f"there is no server function {body.name!r}; available: {available}")
-        function.run(self._runner, Transaction(self._runner, self._operations, self._collect_changes), body.args)
+        caller = Caller(mutation.user, body.role, body.workspace, mutation.user_name)
+        function.run(
+            self._runner, Transaction(self._runner, self._operations, self._collect_changes, caller), body.args
+        )
         return [], None
 
     def _edit(self, edit: Edit) -> list[tuple[str, Key]]:

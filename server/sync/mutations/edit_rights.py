@@ -16,7 +16,7 @@ from itertools import islice
 from msgspec.structs import replace
 
 from ...common.errors import MAX_ERRORS, Rejected
-from ...common.model import Change, Edit, Key, Mutation, Rejection, Row, ValidationError, Value
+from ...common.model import Change, Edit, FunctionCall, Key, Mutation, Rejection, Row, ValidationError, Value
 from ...schema.contract_table import Table
 from ..history.version_diff import combine_changes
 from ..wire_format import encode_key
@@ -28,12 +28,15 @@ TRIGGERS_REQUIRED = Rejection(
 ReadRow = Callable[[str, Key], Row | None]
 
 
-def authorize_mutation(mutation: Mutation, role: str, edits: tuple[str, ...]) -> Mutation:
+def authorize_mutation(mutation: Mutation, role: str, edits: tuple[str, ...], workspace: str) -> Mutation:
     """Check a mutation against the role of its user, and mark it as rejected if it is not allowed.
 
     Readers are limited to their edit rights. They cannot call server functions, whose side effects outside the project
-    cannot be checked. Only owners, who may drop stored triggers, may write without them.
+    cannot be checked. Only owners, who may drop stored triggers, may write without them. A call of a
+    function gets the role and the project's workspace.
     """
+    if isinstance(mutation.body, FunctionCall):
+        mutation = replace(mutation, body=replace(mutation.body, role=role, workspace=workspace))
     if mutation.rejection is not None or role == "owner":
         return mutation
     if isinstance(mutation.body, Edit) and not mutation.body.triggers:

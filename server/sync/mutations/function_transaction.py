@@ -12,6 +12,7 @@ from contextlib import AbstractContextManager, contextmanager
 from typing import Protocol
 
 import apsw
+from msgspec import Struct
 
 from ...common.errors import Rejected
 from ...common.model import Key, Operation, Result, Row, Sql, Statement, Value
@@ -50,13 +51,26 @@ class Runner(Protocol):
         """Close the runner and its connection."""
 
 
+class Caller(Struct, frozen=True):
+    """Who calls a server function. `role`: in this project, `editor` or `owner`. `workspace`: of the project. `name`:
+    for display."""
+
+    user: str
+    role: str
+    workspace: str
+    name: str | None
+
+
 class Transaction:
     """The transaction passed to a server function: SQL and row operations. Reads see earlier writes.
 
     It is valid until the function returns. Any thread may use it, one at a time.
     """
 
-    def __init__(self, runner: Runner, operations: RowOperations, collect_changes: Callable[[], None]) -> None:
+    def __init__(
+        self, runner: Runner, operations: RowOperations, collect_changes: Callable[[], None], caller: Caller
+    ) -> None:
+        self.caller = caller
         self._runner = runner
         self._operations = operations
         self._collect_changes = collect_changes

@@ -58,6 +58,7 @@ class ClientSession:
         self._start = 0
         #: Pushes passed to the project and not answered yet.
         self.in_flight = 0
+        self._workspace = ""
         self._limits = limits
         self._deadline = now + limits.hello_seconds
         self._expires: float | None = None
@@ -111,7 +112,7 @@ class ClientSession:
             self._answers.append((version, session_messages.rejected(id, version, FORBIDDEN)))
             return None
         self.in_flight += 1
-        return AdmitMutation(authorize_mutation(mutation, self.role, self.edits), id, self.cursor)
+        return AdmitMutation(authorize_mutation(mutation, self.role, self.edits, self._workspace), id, self.cursor)
 
     def _receive_other(self, text: str, now: float) -> Action | None:
         message = session_messages.decode(text)
@@ -172,6 +173,7 @@ class ClientSession:
         self.user_name = greeting.user_name
         self.role = greeting.role
         self.edits = greeting.edits
+        self._workspace = greeting.workspace
         self._expires = greeting.expires
         self._feed = greeting.feed
         self._presence = greeting.presence

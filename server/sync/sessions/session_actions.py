@@ -101,6 +101,7 @@ class Greeting(Struct, frozen=True):
     snapshot: Raw = Raw(b"null")
     edits: tuple[str, ...] = ()
     gone: CursorGone | None = None
+    workspace: str = ""
     user_name: str | None = None
 
 

@@ -16,7 +16,7 @@ from sharelite.app import create_app
 from sharelite.common.errors import Rejected
 from sharelite.common.model import Outcome
 from sharelite.sql.statement_runner import StatementRunner
-from sharelite.sync.mutations.function_transaction import Transaction
+from sharelite.sync.mutations.function_transaction import Caller, Transaction
 from sharelite.sync.mutations.server_functions import Function, ServerFunction
 from tests.support.write_pipelines import Client, insert, new_pipeline, rows
 
@@ -161,7 +161,7 @@ def test_stopping_a_function_that_has_just_ended_stops_no_other_thread() -> None
                 others[-1].start()
 
     statements = StatementRunner(apsw.Connection(":memory:"))
-    transaction = EndsLate(statements, None, lambda: None)  # type: ignore[arg-type]
+    transaction = EndsLate(statements, None, lambda: None, Caller("ann", "owner", "default", None))  # type: ignore[arg-type]
     with pytest.raises(Rejected, match="time limit"):
         ServerFunction("late", late, seconds=0.1).run(statements, transaction, {})
     over.set()
