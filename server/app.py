@@ -24,7 +24,8 @@ from starlette.applications import Starlette
 from starlette.types import ASGIApp
 
 from .access.auth import Authenticate, local
-from .api import embedded
+from .api.embedded import APPLICATION, EmbeddedApi
+from .api.embedded_forwarding import EmbeddedCall, answer_embedded_call
 from .api.http.backend import Backend
 from .api.http.leader_proxy import LeaderProxy, forwarded_request_handler
 from .api.http.middleware import RequestGuard
@@ -77,10 +78,20 @@ if TYPE_CHECKING:
     from .sync.mutations.server_functions import Function
 from .access.auth import Identity, Role, WorkspaceRole
 from .access.tokens import load_keys
-from .sync.mutations.function_transaction import Transaction
+from .sync.mutations.function_transaction import Caller, Transaction
 
 #: What an application needs to embed the server. Its settings are in `sharelite.config`.
-__all__ = ["Identity", "Role", "Sharelite", "Transaction", "WorkspaceRole", "create_app", "load_keys"]
+__all__ = [
+    "Caller",
+    "EmbeddedApi",
+    "Identity",
+    "Role",
+    "Sharelite",
+    "Transaction",
+    "WorkspaceRole",
+    "create_app",
+    "load_keys",
+]
 
 logger = logging.getLogger(__name__)
 #: Threads for writes and for reads; they mostly wait for the disk, or for Raft.
@@ -213,6 +224,15 @@ class Sharelite(Starlette):
 
         return register
 
+    def api(self, identity: Identity = APPLICATION) -> EmbeddedApi:
+        """Manage projects, members, links, workspaces and webhooks as the operator, or with the rights of a user.
+
+            project = await app.api().create_project("acme", title="Plan")
+
+        Call its methods on the event loop of the server; in a cluster, on any node.
+        """
+        return EmbeddedApi(lambda: self._running_backend().services, identity)
+
     def feed(self, project: str, after: int | None = None) -> AsyncGenerator[Commit]:
         """Follow the commits of a project (id, name or `workspace/name`) after a version, or from now on. The iterator
         does not end by itself.
@@ -221,10 +241,11 @@ class Sharelite(Starlette):
 
         Call it on the event loop of the server. Raises NotFound, CursorGone.
         """
-        return embedded.follow(self._running_backend().services, project, after)
+        self._running_backend()  # fail now, not at the first commit
+        return self.api().feed(project, after)
 
     async def sql(
-        self, project: str, *statements: str | Statement, user: str = "application", tag: str | None = None
+        self, project: str, *statements: str | Statement, user: str = APPLICATION.user, tag: str | None = None
     ) -> tuple[int, tuple[Result, ...]]:
         """Run SQL on a project (id, name or `workspace/name`) as one mutation, or as one read. Returns the version and
         the result of each statement.
@@ -232,8 +253,7 @@ class Sharelite(Starlette):
         Call it on the event loop of the server. Raises NotFound, NotProcessed, and StatementRejected with the code and
         the validation errors of a rejection.
         """
-        run = [Statement(each) if isinstance(each, str) else each for each in statements]
-        return await embedded.run(self._running_backend().services, project, tuple(run), user, tag)
+        return await self.api(Identity(user, admin=True)).sql(project, *statements, tag=tag)
 
     def _running_backend(self) -> Backend:
         backend: Backend | None = self.state.backend
@@ -302,6 +322,7 @@ class Sharelite(Starlette):
         catalog.on_stop.append(backend.on_project_stopped)
         catalog.on_withdraw.append(backend.disconnect)
         node.links.handle(SqlForLeader, partial(answer_follower, services))
+        node.links.handle(EmbeddedCall, partial(answer_embedded_call, partial(EmbeddedApi, lambda: services)))
         for start in (imports.start, exports.start):
             await asyncio.get_running_loop().run_in_executor(workers.reads, start)
         stack.push_async_callback(exports.close)

@@ -43,6 +43,7 @@ NAVIGATION = {
         HTTP: ("HTTP API", "HTTP API"),
         "docs/protocol.md": ("Protocol", "协议"),
         COMMANDS: ("Command line", "命令行"),
+        "docs/embedding.md": ("Embedded server", "嵌入式服务器"),
         "server/dbapi/README.md": ("Python driver", "Python 驱动"),
         "server/SPEC.md": ("Glossary and server rules", "术语与服务器规则"),
         "client-js/SPEC.md": ("Client rules", "客户端规则"),

@@ -1,36 +1,293 @@
-"""Follow and write projects from within the application that embeds the server, without a socket (SPEC W14).
+"""The server's API for the application that embeds it, without a socket (SPEC W14; docs/embedding.md).
 
-Everything runs on the event loop of the running server.
+Like the routes, it only translates to the service layer. Everything runs on the event loop of the running server.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import aclosing
+from typing import Any
 
-from ..access.auth import LOCAL, Identity
+import msgspec
+from msgspec import UNSET, Struct, UnsetType
+from msgspec.structs import asdict
+
+from ..access.auth import Identity, Role
+from ..catalog.catalog_records import ProjectSettings, encode_meta
+from ..catalog.project_index import PageRequest, ProjectOrder
+from ..common.errors import BadRequest, NotFound, Rejected
 from ..common.model import Commit, Result, Statement
+from ..common.names import DEFAULT_WORKSPACE, is_project_id, split_project_name
+from ..schema.contract_inference import empty_contract
+from ..service.catalog_access import CatalogAccess
 from ..service.feed_access import FeedAccess
+from ..service.permissions import ProjectAction
 from ..service.project_access import ProjectAccess
 from ..service.services import Services
+from ..service.sharing_access import LinkRole, SharingAccess
 from ..service.sql_access import SqlAccess
-from ..sync.wire_format import decode_commit
+from ..service.webhook_access import WebhookAccess
+from ..service.workspace_access import ForkOrigin, WorkspaceAccess
+from ..sync.wire_format import decode_commit, decode_push
+from ..webhooks.webhook_events import EVENT_TYPES, EventType
+from ..webhooks.webhook_sender import DeliveryResult
+from .embedded_forwarding import on_leader
+from .http.request_body import NonNegative, PageSize
+from .http.routes.sharing_routes import CreatedLink, LinkInfo, MemberInfo
+from .http.routes.webhook_routes import CreatedWebhook, WebhookInfo
+from .http.routes.workspace_routes import WorkspaceInfo, WorkspaceUpdate
+
+APPLICATION = Identity("application", admin=True)
 
 
-async def follow(services: Services, project: str, after: int | None) -> AsyncGenerator[Commit]:
-    """See `FeedAccess.follow`."""
-    async with aclosing(FeedAccess(_access(services, project, LOCAL.user)).follow(after)) as commits:
-        async for commit in commits:
-            yield decode_commit(commit.json)
+class ProjectDetails(Struct, frozen=True):
+    """A project as in the HTTP API, without what needs its files. `created`: milliseconds since 1970. `role`: yours."""
+
+    id: str
+    workspace: str
+    title: str
+    name: str | None
+    meta: dict[str, Any]
+    contract: str | None
+    public: bool
+    created: int
+    by: str | None
+    role: Role | None
+
+    @staticmethod
+    def of(project: ProjectAccess) -> ProjectDetails:
+        record = project.record
+        grant = project.grant
+        return ProjectDetails(
+            id=record.id,
+            workspace=record.workspace,
+            title=record.shown_title,
+            name=record.name,
+            meta=msgspec.json.decode(record.meta),
+            contract=record.contract,
+            public=record.public,
+            created=record.created,
+            by=record.by if project.is_listed else None,
+            role=None if grant is None else grant.role,
+        )
 
 
-async def run(
-    services: Services, project: str, statements: tuple[Statement, ...], user: str, tag: str | None
-) -> tuple[int, tuple[Result, ...]]:
-    """See `SqlAccess.run_for_values`."""
-    return await SqlAccess(_access(services, project, user)).run_for_values(statements, tag)
+class ProjectDetailsPage(Struct, frozen=True):
+    """`next`: the `after` of the next page; None on the last one."""
+
+    projects: list[ProjectDetails]
+    next: str | None
 
 
-def _access(services: Services, project: str, user: str) -> ProjectAccess:
-    """A project as in `ProjectIndex.resolve`. The application owns all of them. Raises NotFound."""
-    return ProjectAccess(services, Identity(user, admin=True), services.catalog.projects.resolve(project))
+class EmbeddedApi:
+    """What one identity can do. `project` is an id, a name in the workspace `default`, or `workspace/name`.
+
+    Methods raise the errors of `sharelite.common.errors`: NotFound also for a project that the identity cannot see,
+    Forbidden, BadRequest, and Unavailable while the server is not running.
+    """
+
+    def __init__(self, running_services: Callable[[], Services], identity: Identity) -> None:
+        self._running_services = running_services
+        self.identity = identity
+
+    @property
+    def services(self) -> Services:
+        return self._running_services()
+
+    # Projects
+
+    @on_leader
+    async def create_project(
+        self,
+        workspace: str = DEFAULT_WORKSPACE,
+        *,
+        title: str = "",
+        name: str | None = None,
+        meta: dict[str, Any] | None = None,
+        public: bool = False,
+        contract: str | dict[str, Any] | None = None,
+        origin: str | None = None,
+        version: NonNegative | str | None = None,
+        request_id: str | None = None,
+    ) -> ProjectDetails:
+        """Create a project from a contract or its name, or copy the project `origin` at a `version`. A call that is
+        repeated with the same `request_id` returns the project of the first one. Raises AlreadyExists, Rejected,
+        ContractInvalid."""
+        if origin is None and version is not None:
+            raise BadRequest("version: this is the version to copy, so `origin` is needed too")
+        settings = ProjectSettings(name, title=title, meta=encode_meta(meta or {}), public=public, request=request_id)
+        source = None if origin is None else ForkOrigin((await self._project(origin)).id, version)
+        document = empty_contract() if contract is None else contract
+        return ProjectDetails.of(await self._workspace(workspace).create(settings, document, source))
+
+    async def list_projects(
+        self,
+        workspace: str | None = None,
+        *,
+        limit: int = 100,
+        after: str | None = None,
+        search: str = "",
+        sort: ProjectOrder = "created",
+    ) -> ProjectDetailsPage:
+        """One page of the projects in a workspace, or in all. `search`: a part of the title, in any case."""
+        page = PageRequest(_checked("limit", limit, PageSize), after, search, _checked("sort", sort, ProjectOrder))
+        listing = await (self._catalog() if workspace is None else self._workspace(workspace)).projects(page)
+        return ProjectDetailsPage([ProjectDetails.of(each) for each in listing.projects], listing.next)
+
+    async def find_project(self, project: str) -> ProjectDetails | None:
+        """None if there is no such project."""
+        try:
+            return ProjectDetails.of(await self._project(project))
+        except NotFound:
+            return None
+
+    @on_leader
+    async def update_project(
+        self,
+        project: str,
+        *,
+        title: str | UnsetType = UNSET,
+        name: str | UnsetType | None = UNSET,
+        meta: dict[str, Any] | UnsetType = UNSET,
+        public: bool | UnsetType = UNSET,
+    ) -> ProjectDetails:
+        """Change what is given. `meta` replaces all metadata, and `name=None` removes the name. Raises AlreadyExists,
+        Rejected."""
+        given = {"title": title, "name": name, "meta": UNSET if meta is UNSET else encode_meta(meta), "public": public}
+        access = await self._project(project)
+        await access.update(**{field: value for field, value in given.items() if value is not UNSET})
+        return ProjectDetails.of(access)
+
+    @on_leader
+    async def delete_project(self, project: str) -> None:
+        await (await self._project(project)).delete()
+
+    # Rows
+
+    async def feed(self, project: str, after: int | None = None) -> AsyncGenerator[Commit]:
+        """See `Sharelite.feed`."""
+        async with aclosing(FeedAccess(await self._project(project)).follow(after)) as commits:
+            async for commit in commits:
+                yield decode_commit(commit.json)
+
+    async def sql(
+        self, project: str, *statements: str | Statement, tag: str | None = None
+    ) -> tuple[int, tuple[Result, ...]]:
+        """See `Sharelite.sql`."""
+        run = tuple([Statement(each) if isinstance(each, str) else each for each in statements])
+        return await SqlAccess(await self._project(project)).run_for_values(run, tag)
+
+    async def call(
+        self, project: str, function: str, args: Mapping[str, Any] | None = None, *, tag: str | None = None
+    ) -> int:
+        """Run a server function as one mutation, and return the version after it. Raises Rejected, NotProcessed."""
+        push = msgspec.json.encode({"call": function, "args": dict(args or {}), "tag": tag})
+        access = await self._project(project)
+        outcome = await access.mutate(decode_push(push, self.identity.user, self.identity.name))
+        if outcome.rejection is not None:
+            raise Rejected(outcome.rejection.code, outcome.rejection.message, outcome.rejection.errors)
+        return outcome.version
+
+    # Members and links
+
+    async def list_members(self, project: str) -> list[MemberInfo]:
+        return [MemberInfo.of(member) for member in await (await self._sharing(project)).members()]
+
+    @on_leader
+    async def put_member(self, project: str, user: str, role: Role, name: str | None = None) -> MemberInfo:
+        """Add a member, or change their role. `name`: for display. Raises Conflict if the project has too many."""
+        return MemberInfo.of(await (await self._sharing(project)).put_member(user, role, name))
+
+    @on_leader
+    async def remove_member(self, project: str, user: str) -> None:
+        """Remove a member, and revoke the links that they created."""
+        await (await self._sharing(project)).remove_member(user)
+
+    async def list_links(self, project: str) -> list[LinkInfo]:
+        return [LinkInfo.of(link) for link in await (await self._sharing(project)).links()]
+
+    @on_leader
+    async def create_link(self, project: str, role: LinkRole, expires: NonNegative | None = None) -> CreatedLink:
+        """`expires`: milliseconds since 1970. Raises Conflict if the project has too many."""
+        link, token = await (await self._sharing(project)).create_link(role, expires)
+        return CreatedLink(**asdict(LinkInfo.of(link)), token=token)
+
+    @on_leader
+    async def revoke_link(self, project: str, link: str) -> None:
+        await (await self._sharing(project)).revoke_link(link)
+
+    # Workspaces
+
+    async def list_workspaces(self, *, limit: int = 100, after: str = "") -> list[str]:
+        """The next names, in order."""
+        return self._catalog().workspaces(after, _checked("limit", limit, PageSize))
+
+    async def get_workspace(self, workspace: str) -> WorkspaceInfo:
+        return await WorkspaceInfo.of(self._workspace(workspace))
+
+    @on_leader
+    async def update_workspace(self, workspace: str, settings: dict[str, Any]) -> WorkspaceInfo:
+        """`settings`: as in `PATCH /v1/workspaces/{workspace}`. This creates the workspace if necessary."""
+        update: WorkspaceUpdate = _checked("settings", settings, WorkspaceUpdate)
+        await update.apply(self._workspace(workspace))
+        return await self.get_workspace(workspace)
+
+    @on_leader
+    async def remove_from_workspace(self, workspace: str, user: str) -> None:
+        """Like `remove_member`, for all projects of a workspace."""
+        await self._workspace(workspace).remove_member(user)
+
+    @on_leader
+    async def delete_workspace(self, workspace: str) -> None:
+        """Raises Unavailable if it takes long. The deletion then continues; call this again to wait for it."""
+        await self._workspace(workspace).delete()
+
+    # Webhooks
+
+    async def list_webhooks(self, workspace: str) -> list[WebhookInfo]:
+        return [WebhookInfo.of(*each) for each in await WebhookAccess(self._workspace(workspace)).webhooks()]
+
+    @on_leader
+    async def add_webhook(
+        self, workspace: str, url: str, events: tuple[EventType, ...] = EVENT_TYPES
+    ) -> CreatedWebhook:
+        """Raises Conflict if the workspace has too many."""
+        webhook = await WebhookAccess(self._workspace(workspace)).add(url, events)
+        return CreatedWebhook(**asdict(WebhookInfo.of(webhook, 0)), secret=webhook.secret)
+
+    @on_leader
+    async def test_webhook(self, workspace: str, webhook: str) -> DeliveryResult:
+        return await WebhookAccess(self._workspace(workspace)).test(webhook)
+
+    @on_leader
+    async def remove_webhook(self, workspace: str, webhook: str) -> None:
+        await WebhookAccess(self._workspace(workspace)).remove(webhook)
+
+    def _caller(self) -> Identity:
+        return self.services.authorizer.with_personal_workspace(self.identity)
+
+    def _catalog(self) -> CatalogAccess:
+        return CatalogAccess(self.services, self._caller())
+
+    def _workspace(self, name: str) -> WorkspaceAccess:
+        return WorkspaceAccess(self.services, self._caller(), name)
+
+    async def _project(self, project: str) -> ProjectAccess:
+        if is_project_id(project):
+            return await ProjectAccess.find(self.services, self._caller(), project, ProjectAction.VIEW)
+        workspace, name = split_project_name(project)
+        found = await self._workspace(workspace).find_named(name)
+        if found is None:
+            raise NotFound("project", project)
+        return found
+
+    async def _sharing(self, project: str) -> SharingAccess:
+        return SharingAccess(await self._project(project))
+
+
+def _checked(name: str, value: Any, kind: Any) -> Any:
+    try:
+        return msgspec.convert(value, kind)
+    except msgspec.ValidationError as problem:
+        raise BadRequest(f"{name}: {problem}") from None

@@ -54,8 +54,9 @@ class Authorizer:
         identity = await self._authenticate(token, connection)
         if identity is None and token is not None:
             raise Unauthenticated
-        if identity is None:
-            return ANONYMOUS_IDENTITY
+        return ANONYMOUS_IDENTITY if identity is None else self.with_personal_workspace(identity)
+
+    def with_personal_workspace(self, identity: Identity) -> Identity:
         if (own := self.personal_workspace(identity)) is None:
             return identity
         # An application may let customers name their workspaces, and none of them must get a personal one that way.

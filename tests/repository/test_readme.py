@@ -38,7 +38,8 @@ def fences(kind: str, text: str = README) -> list[str]:
 
 def test_the_samples_are_the_files_of_the_examples() -> None:
     assert fences("html") == [(ROOT / "examples/hello.html").read_text()]
-    assert fences("python") == [(ROOT / "examples" / name).read_text() for name in ("server.py", "restore_snapshot.py")]
+    assert fences("python") == [(ROOT / "examples/restore_snapshot.py").read_text()]
+    assert fences("python", (ROOT / "docs/embedding.md").read_text())[0] == (ROOT / "examples/server.py").read_text()
 
 
 def test_the_readme_shows_the_output_of_help() -> None:

@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+import re
+from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from sharelite.app import Sharelite, create_app
+from sharelite.app import Identity, Sharelite, Transaction, create_app
 from sharelite.catalog.catalog_records import ProjectSettings
-from sharelite.common.errors import CursorGone, NotFound, Unavailable
+from sharelite.common.errors import CursorGone, NotFound, Rejected, Unavailable
 from sharelite.common.model import Statement
 from sharelite.project.sql.project_sql import StatementRejected
 from tests.support.write_pipelines import SCENE
 
+ROOT = Path(__file__).resolve().parents[3]
 INSERT = "INSERT INTO note(id) VALUES (?)"
 
 
@@ -90,3 +93,22 @@ def test_a_feed_reports_why_it_ended(tmp_path: Path) -> None:  # W14
     run(tmp_path, scenario)
     with pytest.raises(Unavailable):
         create_app(tmp_path).feed("Plan A")
+
+
+def test_the_samples_of_the_reference_work(tmp_path: Path) -> None:
+    app = create_app(tmp_path, contracts=ROOT / "contracts")
+    sample: dict[str, Any] = {"sharelite": app, "Transaction": Transaction, "Mapping": Mapping, "Any": Any}
+    for code in re.findall(r"^```python\n(.*?)^```$", (ROOT / "docs/embedding.md").read_text(), re.M | re.S)[1:]:
+        exec(code, sample)
+
+    async def scenario() -> None:
+        async with app.running():
+            project = await sample["sign_up"]("acme", "ann")
+            assert (await sample["titles"]("ann"), await sample["titles"]("bob")) == (["First plan"], [])
+            await app.sql(project, "INSERT INTO todo(id, title) VALUES ('a', 'Plan')")
+            with pytest.raises(Rejected, match="only owners"):
+                await app.api(Identity("bob", {"acme": "editor"})).call(project, "approve", {"id": "a"})
+            await app.api(Identity("ann")).call(project, "approve", {"id": "a"})
+            assert (await app.sql(project, "SELECT title FROM todo"))[1][0].rows == [("Approved by ann",)]
+
+    asyncio.run(scenario())

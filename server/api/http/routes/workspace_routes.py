@@ -9,6 +9,7 @@ from msgspec.structs import asdict
 
 from ....access.auth import WorkspaceRole
 from ....service.permissions import ServerAction, WorkspaceAction
+from ....service.workspace_access import WorkspaceAccess
 from ..api_route import WORKSPACE, RouteCall, RouteList, WorkspaceCall
 from ..request_body import PageSize
 from .sharing_routes import MEMBER
@@ -46,9 +47,18 @@ class WorkspaceInfo(Struct):
     retention_days: float | None
     usage: WorkspaceUsage
 
+    @staticmethod
+    async def of(workspace: WorkspaceAccess) -> WorkspaceInfo:
+        return WorkspaceInfo(
+            workspace.name, workspace.settings().retention_days, WorkspaceUsage(await workspace.count_projects())
+        )
+
 
 class WorkspaceUpdate(Struct, forbid_unknown_fields=True):
     retention_days: Annotated[float, Meta(gt=0, le=36_500)] | UnsetType | None = UNSET
+
+    async def apply(self, workspace: WorkspaceAccess) -> None:
+        await workspace.update(**{name: value for name, value in asdict(self).items() if value is not UNSET})
 
 
 @routes.get("/v1/workspaces", ServerAction.LIST)
@@ -62,16 +72,13 @@ async def list_workspaces(call: RouteCall, query: WorkspaceQuery) -> WorkspaceLi
 @routes.get(WORKSPACE, WorkspaceAction.MANAGE)
 async def get_workspace(call: WorkspaceCall) -> WorkspaceInfo:
     """Get the settings and the usage of a workspace."""
-    workspace = call.workspace
-    return WorkspaceInfo(
-        workspace.name, workspace.settings().retention_days, WorkspaceUsage(await workspace.count_projects())
-    )
+    return await WorkspaceInfo.of(call.workspace)
 
 
 @routes.patch(WORKSPACE, WorkspaceAction.MANAGE)
 async def update_workspace(call: WorkspaceCall, body: WorkspaceUpdate) -> WorkspaceInfo:
     """Change the settings of a workspace."""
-    await call.workspace.update(**{name: value for name, value in asdict(body).items() if value is not UNSET})
+    await body.apply(call.workspace)
     return await get_workspace(call)
 
 
