@@ -22,8 +22,9 @@ import apsw
 from msgspec import Struct
 
 from ..catalog.project_folders import COMPLETE_MARKER
-from ..common.errors import Damaged, NotFound, ShareliteError, is_damage
+from ..common.errors import Damaged, NotFound, ShareliteError
 from ..common.names import is_project_id, split_project_name
+from ..common.sqlite_errors import is_damage
 from ..storage.files import Files
 from ..storage.object_store import ObjectNotFound, ObjectStore, in_parallel
 from ..storage.project_databases import ProjectDatabases

@@ -6,8 +6,6 @@
 
 from __future__ import annotations
 
-import apsw
-
 from .model import Rejection, ValidationError
 
 #: Limits of a rejection: number of validation errors, and characters in each text.
@@ -286,16 +284,6 @@ class Damaged(ShareliteError):
         self.path = path
         self.why = why
         self.message = f"{relative_to_data(path)}: {why}"
-
-
-def is_damage(problem: BaseException) -> bool:
-    """Whether SQLite reports that the content of a file is damaged.
-
-    This includes checksum errors of a page, which SQLite reports as an I/O error.
-    """
-    if isinstance(problem, apsw.CorruptError | apsw.NotADBError):
-        return True
-    return isinstance(problem, apsw.Error) and getattr(problem, "extendedresult", 0) == apsw.SQLITE_IOERR_DATA
 
 
 class FileRejected(ShareliteError):

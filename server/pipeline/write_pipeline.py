@@ -14,8 +14,9 @@ import apsw
 from msgspec import Struct
 
 from ..cluster.single_node import PendingReplication, ReplicationResult
-from ..common.errors import DiskFull, MutationOutcomeUnknown, NotLeading, NotProcessed, Rejected, Unavailable, is_damage
+from ..common.errors import DiskFull, MutationOutcomeUnknown, NotLeading, NotProcessed, Rejected, Unavailable
 from ..common.model import Base, Commit, EncodedCommit, MergeSource, Mutation, NamedVersion, Outcome
+from ..common.sqlite_errors import is_damage
 from ..processes.budget import Reservation
 from ..schema.contract import Contract
 from ..storage.disk_errors import disk_errors_explained

@@ -12,10 +12,10 @@ from typing import Any, NamedTuple
 import apsw
 from apsw.ext import query_info
 
-from ..common.constraint_codes import constraint_code
 from ..common.errors import Rejected
 from ..common.model import Params, Result, Statement, Value
 from ..common.sql_syntax import is_blank
+from ..common.sqlite_errors import constraint_code
 from . import sql_responses
 from .sql_functions import LastInserted, limit_slow_functions
 from .sql_guard import SqlGuard

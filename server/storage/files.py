@@ -17,7 +17,8 @@ from urllib.parse import quote
 
 import apsw
 
-from ..common.errors import Damaged, is_damage
+from ..common.errors import Damaged
+from ..common.sqlite_errors import is_damage
 from ..platforms import system
 from .checksums import PAGE_SIZE, RESERVED, VFS
 from .snapshots.manifest import SnapshotHash

@@ -14,8 +14,9 @@ from typing import Any
 import apsw
 import msgspec
 
-from ...common.errors import Damaged, NotProcessed, is_damage
+from ...common.errors import Damaged, NotProcessed
 from ...common.model import Base, Change, Commit, ContractChange, Key, NameChanges, Row, Value
+from ...common.sqlite_errors import is_damage
 from ..mutations import row_sql
 from ..sqlite_transaction import transaction, vacuum
 from ..stored_tables import StoredTable, read_tables

@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterable
 
 import apsw
 
-from ...common.constraint_codes import constraint_code
 from ...common.errors import Rejected
 from ...common.model import Edit, Expectation, Key, Operation, Row, ValidationError, Value
 from ...common.sql_syntax import quoted
+from ...common.sqlite_errors import constraint_code
 from ...schema.contract import Contract
 from ...schema.contract_table import Table
 from ..log.apply_changes import same_value
