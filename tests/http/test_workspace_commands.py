@@ -35,7 +35,7 @@ def token(keys: Path, user: str, *grants: str) -> str:
 
 @pytest.fixture(scope="module")
 def server(keys: Path) -> Iterator[ServerThread]:
-    admin = token(keys, "root", "--admin")
+    admin = token(keys, "root", "--admin", "--name", "Ada")
     with ServerThread(keys.with_name("data"), keys=keys, token=admin) as serving:
         assert serving.http.put("/v1/contracts/notes", json=NOTES).status_code == 201
         yield serving
@@ -100,7 +100,9 @@ def test_a_copy_stays_in_its_workspace_unless_another_is_given(acme: str) -> Non
     assert shown(copy, "workspace", "name", "title") == (f"{acme}-2", None, "Harbour")
     output_of("sql", fork, "INSERT INTO note(id) VALUES ('a')")
     output_of("history", "merge", f"{acme}/plan", f"{acme}/b")
-    assert "from b, version" in output_of("history", "log", f"{acme}/plan")
+    log = output_of("history", "log", f"{acme}/plan")
+    assert "from b, version" in log and "Ada <root>" in log
+    assert "Ada <root>" in output_of("history", "diff", fork, "1")
     output_of("projects", "delete", fork, "--yes")
     assert f"from {fork}, version" in output_of("history", "log", f"{acme}/plan")
 

@@ -75,7 +75,9 @@ def log(
             other = each["source"]
             prefix = f"from {projects[other['project']]}, version {other['version']}: "
         named = " ".join(f"[{text}]" for text in (names.get(each["v"]), each.get("tag")) if text)
-        rows.append((each["v"], format_time(each["at"]), each["by"], f"{each['kind']}: {prefix}{description}", named))
+        rows.append(
+            (each["v"], format_time(each["at"]), _author(each), f"{each['kind']}: {prefix}{description}", named)
+        )
     print_table(("Version", "When", "Who", "What", ""), rows)
     if found["next"]:
         click.echo(f"show older commits with --before {found['next']}", err=True)
@@ -146,7 +148,7 @@ def diff(server: RemoteServer, project: str, start: str, end: str | None, as_jso
     while True:
         found = server.request("GET", f"{server.project_path(project)}/diff?{urlencode(query)}")
         for row in found["rows"]:
-            author = found["commits"][str(row["version"])]["by"]
+            author = _author(found["commits"][str(row["version"])])
             if as_json:
                 click.echo(json.dumps(row))
             elif not row["change"][1].endswith("._updates"):  # the property shows the change of a shared text
@@ -232,6 +234,11 @@ def _print_row_counts(result: dict[str, Any]) -> None:
     for table, rows in result["rows"].items():
         counts.append(f"{table}: " + ", ".join(f"{count} {kind}" for kind, count in rows.items() if count))
     click.echo("; ".join(counts) or "no differences")
+
+
+def _author(commit: dict[str, Any]) -> str:
+    """Users choose their display names, so the id is always shown."""
+    return f"{commit['by_name']} <{commit['by']}>" if commit.get("by_name") else str(commit["by"])
 
 
 def _title(server: RemoteServer, id: str) -> str:
