@@ -6,7 +6,7 @@ A mark in the workspace's row is the only state, so a restart or the next leader
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from itertools import islice
 
 from ..common.errors import Unavailable
@@ -26,11 +26,15 @@ USER = "sharelite"
 
 class WorkspaceDeletion(LogFollower):
     """Each run is one step for one workspace, and workspaces take turns. `cancel_imports` is called on every node with
-    the name of a workspace whose deletion begins."""
+    the name of a workspace whose deletion begins. `shorten_queues` is called until it returns False, so that few
+    webhook events are left for the last step."""
 
-    def __init__(self, catalog: Catalog, cancel_imports: Callable[[str], None]) -> None:
+    def __init__(
+        self, catalog: Catalog, cancel_imports: Callable[[str], None], shorten_queues: Callable[[str], Awaitable[bool]]
+    ) -> None:
         super().__init__("deleting a workspace", catalog, Schedule(max_backoff_seconds=60.0))
         self._cancel_imports = cancel_imports
+        self._shorten_queues = shorten_queues
         self._last_workspace = ""
         catalog.rows.on_change.append(self._on_row_change)
 
@@ -61,7 +65,8 @@ class WorkspaceDeletion(LogFollower):
         self._last_workspace = workspace
         records = list(islice(catalog.projects.scan(workspace=workspace), STEP_PROJECTS))
         if not records:
-            await catalog.workspaces.remove(workspace, USER)
+            if not await self._shorten_queues(workspace):
+                await catalog.workspaces.remove(workspace, USER)
             return 0.0
         idle = [record for record in records if not catalog.is_working_on(record.id)]
         for result in await asyncio.gather(*[catalog.purge(record, USER) for record in idle], return_exceptions=True):

@@ -59,7 +59,7 @@ class Services:
         self.backup = backup
         self.webhooks = webhooks
         self.limits = limits
-        self.workspace_deletion = WorkspaceDeletion(catalog, imports.cancel_in_workspace)
+        self.workspace_deletion = WorkspaceDeletion(catalog, imports.cancel_in_workspace, webhooks.shorten_queues)
         self.transactions = InteractiveTransactions()
         self.stopping = False
         self._watchers: set[asyncio.Event] = set()

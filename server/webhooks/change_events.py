@@ -65,6 +65,9 @@ class ChangeEvents(LogFollower):
         self._registry = registry
         self._queues = queues
         self._catalog_events = catalog_events
+        #: Projects that were restored in place and not reported yet. Their commits are older than any cursor.
+        self._restored: set[str] = set()
+        catalog.on_replace.append(self._on_replace)
 
     def wants(self, project: str) -> bool:
         try:
@@ -83,6 +86,11 @@ class ChangeEvents(LogFollower):
         with suppress(NotFound):  # not created yet, or deleted
             return await self._queue_event(self._catalog.projects.get(project))
         return None
+
+    def _on_replace(self, project: str) -> None:
+        if self.wants(project):
+            self._restored.add(project)
+            self.wake(project)
 
     async def _wake_changed_projects(self) -> None:
         await self._registry.current_catalog()
@@ -108,6 +116,8 @@ class ChangeEvents(LogFollower):
 
     def _cursor(self, project: str, since: int) -> EventCursor | None:
         """The cursor of a project, unless it is left over from webhooks that were removed."""
+        if project in self._restored:
+            return EventCursor("", 0, since)
         cursor = self._registry.project_cursor(project)
         return cursor if cursor is not None and cursor.saved >= since else None
 
@@ -127,6 +137,7 @@ class ChangeEvents(LogFollower):
                 await self._queues.append_changes(webhook, record.id, project.epoch, summary, at)
         self._catalog.projects.get(record.id)  # a deleted project cannot have a cursor
         await self._registry.save_project_cursor(record.id, project.epoch, summary.to)
+        self._restored.discard(record.id)
         return 0.0 if summary.to < version else None
 
 

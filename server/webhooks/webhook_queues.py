@@ -15,11 +15,13 @@ from .webhook_registry import WEBHOOK_USER, WebhookRecord, WebhookRegistry
 LENGTH = "SELECT count(*), coalesce(max(number), 0) FROM webhook_event WHERE webhook=?"
 OLDEST = "SELECT id FROM webhook_event WHERE webhook=? ORDER BY number LIMIT ?"
 NEWEST_OF_PROJECT = "SELECT id, body FROM webhook_event WHERE webhook=? AND project=? ORDER BY number DESC LIMIT 2"
+#: SQLite takes `id` and `body` from the row with the minimum. Only the front of a long queue is searched.
 FIRST_OF_EACH_PROJECT = """
-SELECT id, body FROM webhook_event AS event WHERE webhook=?1 AND NOT EXISTS(
-  SELECT 1 FROM webhook_event WHERE webhook=?1 AND project=event.project AND number < event.number
-) ORDER BY number LIMIT ?2
+SELECT id, body, min(number) FROM (SELECT * FROM webhook_event WHERE webhook=? ORDER BY number LIMIT 500)
+GROUP BY project ORDER BY 3 LIMIT ?
 """
+#: Events that one mutation discards. Deleting a full queue at once would hold up the catalog for two seconds.
+DISCARDED_EVENTS = 100
 
 
 class QueuedEvent(NamedTuple):
@@ -44,7 +46,7 @@ class WebhookQueues:
 
     async def next_events(self, webhook: str, limit: int) -> list[QueuedEvent]:
         """The oldest events that wait for no other event of their project."""
-        return [QueuedEvent(*row) for row in await self._query(FIRST_OF_EACH_PROJECT, webhook, limit)]
+        return [QueuedEvent(id, body) for id, body, _ in await self._query(FIRST_OF_EACH_PROJECT, webhook, limit)]
 
     async def append(self, webhook: str, events: Sequence[WebhookEvent]) -> None:
         await self._append(webhook, events, [])
@@ -69,6 +71,14 @@ class WebhookQueues:
         if problem is not None:
             state["last_failure"] = now()
         await self._write(webhook, [Operation("u", "webhook", (webhook,), state), *_removals(webhook, accepted)])
+
+    async def shorten(self, webhook: str) -> bool:
+        """Discard some events before a webhook is removed. Returns False if the rest can go with it."""
+        oldest = [id for (id,) in await self._query(OLDEST, webhook, DISCARDED_EVENTS)]
+        if len(oldest) < DISCARDED_EVENTS:
+            return False
+        await self._write(webhook, _removals(webhook, oldest))
+        return True
 
     async def _append(self, webhook: str, events: Sequence[WebhookEvent], replaced: Sequence[str]) -> None:
         ((length, last_number),) = await self._query(LENGTH, webhook)

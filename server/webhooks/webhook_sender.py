@@ -94,6 +94,8 @@ class WebhookSender:
         request = h11.Request(method="POST", target=receiver.target, headers=list(headers.items()))
         reader, writer = await self._connect(receiver)
         try:
+            if writer.is_closing():  # uvloop would raise RuntimeError
+                raise ConnectionResetError
             writer.write(http.send(request) + http.send(h11.Data(content)) + http.send(h11.EndOfMessage()))
             received = 0
             while not isinstance(event := http.next_event(), h11.Response):

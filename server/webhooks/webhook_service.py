@@ -57,7 +57,14 @@ class WebhookService:
 
     async def remove(self, workspace: str, id: str, by: str) -> None:
         """Raises NotFound."""
-        await self._registry.remove(self._find(workspace, id), by)
+        webhook = self._find(workspace, id)
+        while await self._queues.shorten(webhook.id):
+            pass
+        await self._registry.remove(webhook, by)
+
+    async def shorten_queues(self, workspace: str) -> bool:
+        """Discard some events of a workspace that is being deleted. Returns False if the rest can go with it."""
+        return any([await self._queues.shorten(webhook.id) for webhook in self._registry.of_workspace(workspace)])
 
     async def test(self, workspace: str, id: str, by: str) -> DeliveryResult:
         """Send `webhook.test` once, past the queue. Raises NotFound, RateLimited."""

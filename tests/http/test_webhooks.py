@@ -13,6 +13,9 @@ import pytest
 from msgspec.structs import replace
 
 from sharelite.config import WebhookPolicy
+from sharelite.webhooks.webhook_events import WebhookEvent
+from sharelite.webhooks.webhook_queues import WebhookQueues
+from sharelite.webhooks.webhook_registry import WebhookRegistry
 from tests.support.command_line import error_of, output_of
 from tests.support.server_thread import NOTES, TIMEOUT, ServerThread
 from tests.support.waiting import wait_for
@@ -200,18 +203,35 @@ def test_events_continue_after_the_history_of_the_catalog_was_dropped(
         receiver.wait_for(create(server), "project.created")
 
 
+def test_a_restore_in_place_is_reported_as_a_change(tmp_path: Path, receiver: WebhookReceiver) -> None:
+    with ServerThread(tmp_path / "data", webhooks=QUICK, backup=str(tmp_path / "backup")) as server:
+        project = create(server)
+        version = edit(server, project)
+        edit(server, project)
+        receiver.subscribe(server.http)
+
+        body = {"project": project, "version": version, "replace": True}
+        server.http.post("/v1/backup/restore", json=body).raise_for_status()
+
+        assert receiver.wait_for(project, "project.changed", to=version, complete=False)["from"] == 0
+
+
 def test_deleting_a_workspace_removes_its_webhooks(
     server: ServerThread, receiver: WebhookReceiver, workspace: str
 ) -> None:
     receiver.default = 500
     receiver.subscribe(server.http, workspace)
-    edit(server, create(server, workspace))
-    wait_for(lambda: receiver.state(server.http)["pending"] == 2)
+    project = create(server, workspace)
+    events = [WebhookEvent("project.updated", str(number), 0, workspace, project, {}) for number in range(250)]
+    services = server.app.state.backend.services
+    queues = WebhookQueues(services.catalog, WebhookRegistry(services.catalog), QUICK.max_pending)
+    append = queues.append(receiver.webhook.rpartition("/")[2], events)
+    asyncio.run_coroutine_threadsafe(append, server.loop).result(TIMEOUT)
 
     server.http.delete(f"/v1/workspaces/{workspace}").raise_for_status()
 
     assert server.http.get(f"/v1/workspaces/{workspace}/webhooks").json() == {"webhooks": []}
-    rows = server.app.state.backend.catalog.rows
+    rows = services.catalog.rows
     assert rows.select("SELECT * FROM webhook_event WHERE instr(body, ?)", workspace) == []
 
 
