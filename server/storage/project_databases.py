@@ -299,7 +299,8 @@ class ProjectDatabases:
         """Replace data.db with a copy of the base. Raises Damaged if the base does not match its hash, and OSError."""
         self._close_writer()
         self._published_at = NO_MARK
-        self.dirty_pages.invalidate()
+        if self.dirty_pages.base is not None:
+            self.dirty_pages.invalidate()
         self._remove_database(self.data_path)
         self.delete_search()
         self._files.sync_folder(self.data_path.parent)
