@@ -92,7 +92,10 @@ def test_dropped_values_leave_every_file_and_the_backup(server: ServerThread) ->
 
     wait_for_backup(backup, plan.id, 3, plan.get("snapshot", version=3)["version"])
     assert plan.rows(NOTES) == rows and len(plan.get("search", text="kept", limit=500)["rows"]) == 200
-    sweep_chunks(server.app.state.backend.services.catalog.snapshot_stores, data)
+    stores = server.app.state.backend.services.catalog.snapshot_stores
+    stores.sweep()
+    assert stores.has_garbage, "the chunks are too young, so the server must sweep again"
+    sweep_chunks(stores, data)
     wait_for(lambda: sweep(backup, BACKUP))
     assert files_with(MARKER, data.parent) == []
     assert error(plan.http.post(f"{plan.at}/mutations", json=push))[1] == "not_found"

@@ -49,6 +49,8 @@ class ChunkStore:
         self._lock = threading.Lock()
         self._batches: set[ChunkBatch] = set()
         self._checked: OrderedDict[bytes, ChunkStamp] = OrderedDict()
+        #: Whether the last sweep had to keep unreferenced chunks.
+        self.has_spared = False
 
     def path(self, digest: bytes) -> Path:
         return self.folder / digest.hex()
@@ -133,6 +135,7 @@ class ChunkStore:
         """
         wanted = set(named)
         removed = 0
+        self.has_spared = False
         oldest = (time.time() if now is None else now) - YOUNG_SECONDS
         for path in list(self.folder.iterdir()) if self.folder.exists() else ():
             digest = _digest(path.name)
@@ -144,6 +147,8 @@ class ChunkStore:
                 if not young and not any(batch.everything or digest in batch.digests for batch in self._batches):
                     self._files.unlink(path)
                     removed += 1
+                else:
+                    self.has_spared = True
         return removed
 
     def _has(self, digest: bytes, content: bytes, batch: ChunkBatch) -> bool:

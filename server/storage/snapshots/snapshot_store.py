@@ -389,7 +389,10 @@ class SnapshotStores:
         Raises Damaged and removes nothing if a manifest cannot be read, because its chunks are then unknown.
         """
         self.has_garbage = False
-        return self.chunks.sweep(self._referenced())
+        removed = self.chunks.sweep(self._referenced())
+        if self.chunks.has_spared:  # they may hold dropped or deleted values, so they must not wait for other garbage
+            self.has_garbage = True
+        return removed
 
     def _referenced(self) -> Iterator[bytes]:
         for project in self._files.folders(self._data / "projects"):
