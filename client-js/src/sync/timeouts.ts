@@ -40,7 +40,8 @@ export function withTimeouts(
         throw error;
       });
     const response = await limited(fetch(url, { ...init, signal: stop.signal }));
-    const reader = response.body?.getReader();
+    // Chromium gives status 204 an empty body, but `new Response` rejects a body for it.
+    const reader = response.status === 204 ? undefined : response.body?.getReader();
     if (reader === undefined) return response;
     const body = new ReadableStream<Uint8Array>({
       async pull(controller) {
