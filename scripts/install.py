@@ -30,7 +30,7 @@ SOURCES = ("src", "scripts", "index.html", "package.json", "*.ts", "tsconfig*.js
 NPM_LOCK = ROOT / "package-lock.json"
 DOCS_SOURCES = (
     *("*.md", "*/*.md", "server/*/*.md", "docs/**/*", "demo/pictures/*"),
-    *("contracts/*", "examples/*", "server/**/*.py", "scripts/docs_site/**/*"),
+    *("contracts/*", "examples/**/*", "server/**/*.py", "scripts/docs_site/**/*"),
 )
 MIN_NODE = (20, 19)
 
