@@ -30,7 +30,7 @@ def many(bench: Bench) -> list[Figure]:
     with RunningServer(bench.data()) as server:
         server.request("GET", "/v1/projects")
         empty = common.memory_kib(server.pid)
-    options = ("--idle-seconds", str(IDLE_SECONDS), "--open-projects", "200", "--log-level", "WARNING")
+    options = ("--limit", f"idle_seconds={IDLE_SECONDS}", "--limit", "open_projects=200", "--log-level", "WARNING")
     with RunningServer(bench.data(), *options) as server, ThreadPoolExecutor(PARALLEL) as pool:
         start = time.perf_counter()
         names = [f"project {n}" for n in range(bench.projects)]
@@ -59,7 +59,7 @@ def many(bench: Bench) -> list[Figure]:
 
 def cold(bench: Bench) -> list[Figure]:
     """The first request for a 10 MB project, after a start and after the project was closed as idle."""
-    with RunningServer(bench.data(), "--idle-seconds", "0.2") as server:
+    with RunningServer(bench.data(), "--limit", "idle_seconds=0.2") as server:
         project = server.create("ten", ten_megabytes())
         client = new_client()
         for counter in range(ROWS // PUSH_ROWS):

@@ -40,6 +40,7 @@ from .catalog.history_eraser import HistoryEraser
 from .catalog.history_retention import HistoryRetention
 from .catalog.log_follower import LogFollower
 from .catalog.project_folders import NodeResources
+from .catalog.quotas.usage_meter import UsageMeter
 from .catalog.snapshot_maintenance import SnapshotMaintenance
 from .catalog.text_compaction import TextCompaction
 from .cluster.cluster_config import ClusterConfig
@@ -51,7 +52,7 @@ from .common.model import Commit, Result, Statement
 from .config import LOOPBACK_HOSTS, BackupPolicy, Limits, Settings, SnapshotPolicy, WebhookPolicy
 from .project.sql.isolated_validation import validate_in_query_processes
 from .project.sql.queries import QueryProcesses
-from .project.workers import Workers
+from .project.workers import READ_THREADS, WRITE_THREADS, Workers
 from .replication.cluster_node import ClusterNode
 from .replication.forwarded_requests import ForwardedRequest
 from .replication.joining import resolve_identity
@@ -94,9 +95,6 @@ __all__ = [
 ]
 
 logger = logging.getLogger(__name__)
-#: Threads for writes and for reads; they mostly wait for the disk, or for Raft.
-WRITE_THREADS = 64
-READ_THREADS = 8
 
 
 def create_app(
@@ -137,13 +135,14 @@ def create_app(
         authenticate = local if keys is None else _key_authenticator(Path(keys))
     if hosts is None and authenticate is local:
         hosts = LOOPBACK_HOSTS
+    limits = limits or Limits()
     settings = Settings(
         data=Path(data),
         contracts=None if contracts is None else Path(contracts),
         origins=frozenset(origin.rstrip("/") for origin in origins),
         hosts=None if hosts is None else frozenset(host.lower() for host in hosts),
         personal_workspaces=personal_workspaces,
-        limits=limits or Limits(),
+        limits=limits.for_one_user() if authenticate is local else limits,
         snapshots=snapshots or SnapshotPolicy(),
         backup=backup,
         backup_policy=backup_policy or BackupPolicy(),
@@ -278,18 +277,17 @@ class Sharelite(Starlette):
         cluster = self._cluster
         async with AsyncExitStack() as stack:
             stack.enter_context(DirectoryLock(data))
-            queries = await stack.enter_async_context(QueryProcesses(self.settings.limits.sql_processes))
+            limits = self.settings.limits
+            queries = await stack.enter_async_context(QueryProcesses(limits.sql_processes, limits))
             set_up_thread = partial(validate_in_query_processes, queries, asyncio.get_running_loop())
             writes = stack.enter_context(ThreadPoolExecutor(WRITE_THREADS, "write", set_up_thread))
             reads = stack.enter_context(ThreadPoolExecutor(READ_THREADS, "read"))
-            workers = Workers.create(
-                writes, reads, queries, in_cluster=cluster is not None, limits=self.settings.limits
-            )
+            workers = Workers.create(writes, reads, queries, in_cluster=cluster is not None, limits=limits)
             chunk_worker = stack.enter_context(closing(ChunkWorker(data / "chunks")))
             finish_leaving(Files(), data)
             files = Files(in_cluster=cluster is not None)
             snapshots = SnapshotStores(files, data, chunk_worker)
-            resources = NodeResources(files, data, workers, self._functions, snapshots, self.settings.limits)
+            resources = NodeResources(files, data, workers, self._functions, snapshots, limits)
             opened = self._single_server(resources) if cluster is None else self._cluster_node(resources, cluster)
             node, signer = await stack.enter_async_context(opened)
             backend = await self._start_services(node, signer, workers, stack)
@@ -308,7 +306,7 @@ class Sharelite(Starlette):
         files = Files()
         data = self.settings.data
         imports = ImportService(catalog, files, data, workers, settings.limits)
-        exports = ExportService(files, data)
+        exports = ExportService(files, data, settings.limits)
         texts = TextCompaction(catalog)
         backup = None if settings.backup is None else self._backup(settings.backup, node)
         webhooks = stack.enter_context(closing(WebhookService(catalog, settings.webhooks)))
@@ -331,6 +329,7 @@ class Sharelite(Starlette):
         jobs: list[LogFollower] = [SnapshotMaintenance(catalog, settings.snapshots, workers.reads), texts]
         jobs += webhooks.jobs
         jobs += [HistoryEraser(catalog), HistoryRetention(catalog, settings.backup_policy.days)]
+        jobs.append(UsageMeter(catalog))
         if backup is not None:
             jobs.append(backup.scheduler)
         jobs.append(services.workspace_deletion)

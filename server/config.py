@@ -3,77 +3,82 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Annotated
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 KIB = 1024
-MIB = 1024 * 1024
+MIB = 1024 * KIB
+GIB = 1024 * MIB
 
 
 class Limits(Struct, frozen=True):
-    """Limits for clients: sizes in bytes, rates per second, times in seconds.
+    """Limits for clients and workspaces: sizes in bytes, rates per second, times in seconds.
 
-    The `welcome` message tells clients those that they need.
+    `sharelite serve --list-limits` prints the descriptions. A client is a user, or an address if there is no token. The
+    `welcome` message tells clients the limits that they need.
     """
 
-    #: One websocket message.
-    frame: int = MIB
-    #: One message of an editor. They are decoded on the event loop, so larger pushes go through `POST .../mutations`.
-    push: int = 256 * KIB
-    #: One mutation, encoded.
-    mutation: int = 32 * MIB
-    #: Any other request body.
-    body: int = 8 * MIB
-    #: Imports: size of a file, size of one uploaded part, and unfinished imports per user.
-    file: int = 4 * 1024 * MIB
-    piece: int = 8 * MIB
-    imports: int = 16
-    #: Time to receive a request body, plus one second per 100 KiB received.
-    body_seconds: float = 30.0
-    #: Request line and headers.
-    header: int = 32 * KIB
-    #: Unanswered pushes per socket. Beyond this, the server stops reading from it.
-    in_flight: int = 256
-    #: Messages per socket: sustained rate and burst.
-    messages: int = 5_000
-    messages_burst: int = 20_000
-    #: HTTP requests, per user (per address without a token): sustained rate and burst.
-    requests: int = 1_000
-    requests_burst: int = 5_000
-    #: HTTP requests in progress, including live events, per user (per address without a token).
-    open_requests: int = 2_000
-    signals: int = 100
-    signals_burst: int = 200
-    signal: int = 16 * KIB
-    presence: int = 4 * KIB
-    #: Presence and signals of all users without edit rights in one project: bytes per second in total, and how many of
-    #: these users are shown.
-    reader_presence_bytes: int = 64 * KIB
-    visible_readers: int = 100
-    #: Time until `hello` must arrive.
-    hello_seconds: float = 10.0
-    #: Seconds after which a client that does not read is disconnected. It can resume from its cursor.
-    slow_seconds: float = 30.0
-    #: Sockets per project, and per user (per address without a token) in total.
-    sockets: int = 5_000
-    sockets_per_user: int = 2_000
-    #: Processes that run SQL from clients, with at most 640 MiB of memory each.
-    sql_processes: int = 8
-    #: Memory for request bodies, writes in progress and unread responses. One client or project gets half of it.
-    transit_memory: int = 1024 * MIB
-    #: Temporary files for rows that clients have not read yet. One project gets half of it.
-    transit_disk: int = 8 * 1024 * MIB
-    #: Memory for the contracts of open projects, counting only what each needs beyond its first 500 properties.
-    contract_memory: int = 2048 * MIB
-    #: Members and links of one project.
-    members: int = 1_000
-    links: int = 100
-    #: Commits in one page of the log.
-    commits: int = 1_000
-    #: Projects open at once, with about nine files each. Beyond this, the least recently used one is closed.
-    open_projects: int = 1_000
-    #: Close projects that have been idle for this long.
-    idle_seconds: float = 300.0
+    # The default quotas; None is unlimited. Like the next three limits, they do not apply to the workspace `default`.
+    quota_projects: Annotated[int | None, "Projects of a workspace"] = 10_000
+    quota_bytes: Annotated[int | None, "Rows and history of a workspace"] = 10 * GIB
+    quota_open_projects: Annotated[int | None, "Projects of a workspace in use on one node"] = 250
+    quota_connections: Annotated[int | None, "Sockets and event streams of a workspace on one node"] = 5_000
+    workspace_share: Annotated[float, "The part of each total that one workspace can use, up to 1"] = 0.75
+    catalog_changes: Annotated[int | None, "New projects, titles, members and links of a workspace per second"] = 20
+    catalog_changes_burst: Annotated[int, "The same in a burst"] = 2_000
+
+    frame: Annotated[int, "One websocket message"] = MIB
+    #: These are decoded on the event loop.
+    push: Annotated[int, "One websocket message of an editor; larger mutations use HTTP"] = 256 * KIB
+    mutation: Annotated[int, "One mutation, encoded"] = 32 * MIB
+    body: Annotated[int, "Any other request body"] = 8 * MIB
+    file: Annotated[int, "A file to import"] = 4 * GIB
+    piece: Annotated[int, "One uploaded part of such a file"] = 8 * MIB
+    imports: Annotated[int, "Unfinished imports of a user"] = 16
+    running_imports: Annotated[int, "Databases that are converted at once, and as many CSV files"] = 2
+    exports: Annotated[int, "Open exports, each with a process and a copy"] = 32
+    exports_per_user: Annotated[int, "Open exports of a client"] = 10
+    body_seconds: Annotated[float, "Time to receive a request body, plus one second per 100 KiB"] = 30.0
+    header: Annotated[int, "Request line and headers"] = 32 * KIB
+    in_flight: Annotated[int, "Unanswered pushes of a socket; then the server stops reading from it"] = 256
+    messages: Annotated[int, "Pushes of a socket per second"] = 5_000
+    messages_burst: Annotated[int, "The same in a burst"] = 20_000
+    requests: Annotated[int, "HTTP requests of a client per second"] = 1_000
+    requests_burst: Annotated[int, "The same in a burst"] = 5_000
+    open_requests: Annotated[int, "HTTP requests of a client in progress, including event streams"] = 2_000
+    signals: Annotated[int, "Other messages of a socket per second"] = 100
+    signals_burst: Annotated[int, "The same in a burst"] = 200
+    signal: Annotated[int, "One signal"] = 16 * KIB
+    presence: Annotated[int, "The presence of one socket"] = 4 * KIB
+    reader_presence_bytes: Annotated[int, "Presence and signals of all readers of a project per second"] = 64 * KIB
+    visible_readers: Annotated[int, "Readers of a project whose presence is shown"] = 100
+    hello_seconds: Annotated[float, "Time until a socket must send `hello`"] = 10.0
+    slow_seconds: Annotated[float, "Time after which a socket that does not read is closed"] = 30.0
+    connections: Annotated[int, "TCP connections; at most half the limit of open files"] = 20_000
+    sockets: Annotated[int, "Live sockets of a project"] = 5_000
+    sockets_per_user: Annotated[int, "Live sockets of a client, and as many SQL sockets"] = 2_000
+    sql_processes: Annotated[int, "Processes for SQL from clients, with up to 640 MiB each; at least 2"] = 8
+    read_transactions: Annotated[int, "Open transactions that have only read"] = 2_000
+    read_transactions_per_project: Annotated[int, "The same for one project"] = 500
+    http_transactions: Annotated[int, "Open transactions over HTTP"] = 1_000
+    http_transactions_per_user: Annotated[int, "The same for one client"] = 64
+    transit_memory: Annotated[int, "Memory for bodies, writes and unread responses; half for a client"] = GIB
+    transit_disk: Annotated[int, "Temporary files for unread rows; half for a project"] = 8 * GIB
+    contract_memory: Annotated[int, "Memory for contracts, beyond 500 properties for each open project"] = 2 * GIB
+    members: Annotated[int, "Members of a project"] = 1_000
+    links: Annotated[int, "Links of a project"] = 100
+    commits: Annotated[int, "Commits in one page of the log"] = 1_000
+    open_projects: Annotated[int, "Open projects, with nine files each; idle ones are closed first"] = 1_000
+    idle_seconds: Annotated[float, "Close projects that have been idle for this long"] = 300.0
+
+    def for_one_user(self) -> Limits:
+        """Without the limits that protect workspaces from each other."""
+        return replace(
+            self, quota_projects=None, quota_bytes=None, quota_open_projects=None, quota_connections=None,
+            workspace_share=1.0, catalog_changes=None,
+        )  # fmt: skip
 
 
 class SnapshotPolicy(Struct, frozen=True):

@@ -17,6 +17,7 @@ MAX_META_BYTES = 16 * 1024
 ROLE = {"enum": ["reader", "editor", "owner"], "type": "string"}
 PROJECT_REFERENCE = {"type": "string", "x-sql": {"references": "project", "onDelete": "cascade"}}
 CURSOR = {"epoch": {"type": "string"}, "version": {"type": "integer"}, "saved": {"type": "integer"}}
+QUOTA_COLUMNS = ("quota_projects", "quota_bytes", "quota_open_projects", "quota_connections")
 CONTRACT: dict[str, Any] = {
     "$schema": "https://json-schema.org/draft/2020-12/schema",
     "title": "catalog",
@@ -32,6 +33,7 @@ CONTRACT: dict[str, Any] = {
                     "name": {"type": "string"},
                     "retention_days": {"type": "number"},
                     "deleting": {"type": "boolean", "default": False},
+                    **{name: {"type": "integer", "minimum": 0} for name in QUOTA_COLUMNS},
                 },
             },
         },
@@ -72,6 +74,19 @@ CONTRACT: dict[str, Any] = {
                     "by": {"type": "string"},
                     "request": {"type": "string"},
                     "meta": {"type": "string"},
+                },
+            },
+        },
+        "usage": {
+            "type": "array",
+            "x-sql": {"key": ["workspace", "project"], "index": ["project"]},
+            "items": {
+                "type": "object",
+                "required": ["workspace", "project", "bytes"],
+                "properties": {
+                    "workspace": {"type": "string"},
+                    "project": PROJECT_REFERENCE,
+                    "bytes": {"type": "integer"},
                 },
             },
         },
@@ -198,11 +213,16 @@ CONTRACT: dict[str, Any] = {
 
 
 class WorkspaceRecord(Struct, frozen=True):
-    """The settings of a workspace. `retention_days`: older history is dropped; None keeps all of it."""
+    """The settings of a workspace. `retention_days`: older history is dropped; None keeps all of it. A quota of
+    None stands for the server's default."""
 
     name: str
     retention_days: float | None = None
     deleting: bool = False
+    quota_projects: int | None = None
+    quota_bytes: int | None = None
+    quota_open_projects: int | None = None
+    quota_connections: int | None = None
 
 
 class ProjectSettings(Struct, frozen=True):

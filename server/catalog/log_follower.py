@@ -10,7 +10,7 @@ import asyncio
 import logging
 import time
 from abc import ABC, abstractmethod
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterable
 from contextvars import Context
 from dataclasses import dataclass
@@ -21,6 +21,7 @@ import apsw
 from msgspec import Struct
 
 from ..common.errors import ShareliteError
+from ..processes.budget import part_of
 from .catalog import Catalog
 
 logger = logging.getLogger(__name__)
@@ -67,7 +68,8 @@ class LogFollower(ABC):
     """A background job. `run` is called after every change of a project, never twice at once for the same project.
 
     A change is a new log entry, a new snapshot, a change of the project's catalog record including its deletion, or
-    the opening of the project. The catalog's own project counts too. Projects that are due take turns.
+    the opening of the project. The catalog's own project counts too. Workspaces take turns, and so do
+    their projects.
     """
 
     #: What the job runs for, in log messages.
@@ -84,8 +86,10 @@ class LogFollower(ABC):
         self._schedule = schedule
         self._is_active = False
         self._pending: dict[str, PendingRun] = {}
-        #: The pending projects that are due, in the order in which they run.
-        self._ready: OrderedDict[str, None] = OrderedDict()
+        #: The pending projects that are due, by workspace, in the order in which they run.
+        self._turns: dict[str, OrderedDict[str, None]] = {}
+        self._ready: set[str] = set()
+        self._workspace_runs = Counter[str]()
         self._running: dict[str, tuple[asyncio.Task[float | None], PendingRun]] = {}
         self._maintenance: set[asyncio.Task[None]] = set()
         #: Set while all projects wait after a failure that they share.
@@ -165,7 +169,7 @@ class LogFollower(ABC):
     def pending_count(self) -> int:
         """The number of projects that are behind, or are waiting for their first run."""
         behind = {project for project, run in self._pending.items() if run.first_change < inf or run.failures}
-        return len(behind | self._ready.keys() | self._running.keys())
+        return len(behind | self._ready | self._running.keys())
 
     @property
     def lag_seconds(self) -> float:
@@ -194,6 +198,7 @@ class LogFollower(ABC):
         self._pause = None
         self._pending.clear()
         self._ready.clear()
+        self._turns.clear()
         for task in (*self._maintenance, *(task for task, _ in self._running.values())):
             task.cancel()
 
@@ -209,17 +214,34 @@ class LogFollower(ABC):
         if delay > 0 and project not in self._ready:
             pending.timer = asyncio.get_running_loop().call_later(delay, self._plan, project)
         else:
-            self._ready[project] = None
+            if project not in self._ready:
+                self._ready.add(project)
+                self._turns.setdefault(self._catalog.workspace_of(project), OrderedDict())[project] = None
             self._start_ready()
 
     def _start_ready(self) -> None:
         while self._ready and self._pause is None and len(self._running) < self._schedule.concurrency:
-            project, _ = self._ready.popitem(last=False)
+            if (workspace := next(filter(self._has_room, self._turns), None)) is None:
+                return
+            projects = self._turns.pop(workspace)
+            project, _ = projects.popitem(last=False)
+            if projects:
+                self._turns[workspace] = projects
+            self._ready.remove(project)
+            self._workspace_runs[workspace] += 1
             task = asyncio.create_task(self.run(project), context=Context())  # without the id of the request
             self._running[project] = task, self._pending.pop(project)
-            task.add_done_callback(partial(self._on_run_done, project))
+            task.add_done_callback(partial(self._on_run_done, workspace, project))
 
-    def _on_run_done(self, project: str, task: asyncio.Task[float | None]) -> None:
+    def _has_room(self, workspace: str) -> bool:
+        total = self._schedule.concurrency
+        runs = self._workspace_runs[workspace]
+        return total == inf or runs < part_of(int(total), workspace, self._catalog.workspace_share)
+
+    def _on_run_done(self, workspace: str, project: str, task: asyncio.Task[float | None]) -> None:
+        self._workspace_runs[workspace] -= 1
+        if not self._workspace_runs[workspace]:
+            del self._workspace_runs[workspace]
         _, finished = self._running.pop(project)
         problem = None if task.cancelled() else task.exception()
         if self._is_active:

@@ -18,6 +18,7 @@ from .project_lifecycle import (
     CloseProject,
     EnterProject,
     OpenProject,
+    OpenQuota,
     ProjectGone,
     ProjectLifecycles,
     RejectUse,
@@ -34,8 +35,13 @@ class HeldProject(AbstractAsyncContextManager[Project]):
     """See `OpenProjects.hold`. Every request needs one, so it is a class: an async generator costs more."""
 
     def __init__(
-        self, open_projects: OpenProjects, project: str, check: Callable[[str], Awaitable[None]] | None = None
+        self,
+        open_projects: OpenProjects,
+        project: str,
+        check: Callable[[str], Awaitable[None]] | None,
+        quota: OpenQuota | None,
     ) -> None:
+        self._quota = quota
         self._open_projects = open_projects
         self._id = project
         self._check = check
@@ -43,7 +49,7 @@ class HeldProject(AbstractAsyncContextManager[Project]):
     async def __aenter__(self) -> Project:
         if self._check is not None:
             await self._check(self._id)
-        self._project, self._generation = await self._open_projects.enter(self._id)
+        self._project, self._generation = await self._open_projects.enter(self._id, self._quota)
         try:
             await self._project.enter()
         except BaseException:
@@ -71,7 +77,9 @@ class OpenProjects:
         open: Callable[[str], Awaitable[Project]],
         close: Callable[[Project], Awaitable[None]],
         release_memory: Callable[[], Awaitable[None]],
+        workspace_of: Callable[[str], str],
     ) -> None:
+        self._workspace_of = workspace_of
         self._lifecycles = ProjectLifecycles(max_open, idle_seconds, lambda project: self._projects[project].is_busy)
         self._tick_seconds = min(TICK_SECONDS, idle_seconds / 2)
         self._opener = open
@@ -104,12 +112,14 @@ class OpenProjects:
         if closed:
             await asyncio.wait(closed)
 
-    def hold(self, project: str, check: Callable[[str], Awaitable[None]] | None = None) -> HeldProject:
+    def hold(
+        self, project: str, check: Callable[[str], Awaitable[None]] | None = None, quota: OpenQuota | None = None
+    ) -> HeldProject:
         """Open a project if necessary, and keep it open until the `async with` block ends. `check` runs first.
 
-        Raises TooManyOpen, the errors of opening it, and those of `check`.
+        Raises TooManyOpen, OverQuota, the errors of opening it, and those of `check`.
         """
-        return HeldProject(self, project, check)
+        return HeldProject(self, project, check, quota)
 
     def get(self, project: str) -> Project | None:
         """Return the project if it is open. Use it before the next await only."""
@@ -130,6 +140,9 @@ class OpenProjects:
     def failed_projects(self) -> dict[str, ShareliteError]:
         """The errors of stopped projects that have not reopened yet."""
         return self._lifecycles.failed_projects()
+
+    def count_open(self, workspace: str) -> int:
+        return self._lifecycles.count_open(workspace)
 
     def counts(self) -> dict[State, int]:
         return {state: self._lifecycles.count(state) for state in STATES}
@@ -152,10 +165,10 @@ class OpenProjects:
             for listener in self.on_stop:
                 listener(opened.id, problem)
 
-    async def enter(self, project: str) -> tuple[Project, int]:
+    async def enter(self, project: str, quota: OpenQuota | None) -> tuple[Project, int]:
         """See `hold`. Returns the project and its generation, for `leave`."""
         try:
-            if self._lifecycles.use(project, self._now()):
+            if self._lifecycles.use(project, self._now(), self._workspace_of(project), quota):
                 return self._projects[project], self._lifecycles.generation(project)
         finally:
             self._run_actions()

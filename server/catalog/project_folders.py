@@ -78,9 +78,9 @@ class ProjectFolders(ABC):
         self._history_lost: set[str] = set()
 
     @abstractmethod
-    def open(self, project: str) -> Project:
-        """Open a project. Raises NotFound, FilesNotHere, DiskError, Damaged, apsw errors. After an error, all files are
-        closed."""
+    def open(self, project: str, workers: Workers | None = None) -> Project:
+        """Open a project, with the part of the workers that its workspace has, or else with all. Raises NotFound,
+        FilesNotHere, DiskError, Damaged, apsw errors. After an error, all files are closed."""
 
     @abstractmethod
     async def reopen_catalog(self, stopped: Project) -> Project:
@@ -230,13 +230,15 @@ class ProjectFolders(ABC):
     def _functions_of(self, project: str) -> Mapping[str, ServerFunction]:
         return {} if project == CATALOG_ID else self._functions
 
-    def _build_project(self, pipeline: WritePipeline, databases: ProjectDatabases) -> Project:
+    def _build_project(
+        self, pipeline: WritePipeline, databases: ProjectDatabases, workers: Workers | None = None
+    ) -> Project:
         contract = Contract.parse(databases.contract())
         pipeline.set_contract(contract)
         stores = self._snapshot_stores
         publisher = Publisher(pipeline, databases, stores.of(databases.project), stores.chunks, stores.chunk_maker)
         publisher.recover()
-        return Project(pipeline, databases, self._workers, contract, publisher, self._replication)
+        return Project(pipeline, databases, workers or self._workers, contract, publisher, self._replication)
 
     def _databases(self, project: str) -> ProjectDatabases:
         return ProjectDatabases(self._files, self._folder(project), project, self._snapshot_stores.chunks)

@@ -12,11 +12,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from itertools import count
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from msgspec import Struct
 
-from ..common.errors import Damaged, DiskError, ShareliteError, Unavailable
+from ..common.errors import Damaged, DiskError, OverQuota, ShareliteError, Unavailable
+from ..common.names import DEFAULT_WORKSPACE
 
 State = Literal["opening", "open", "closing", "failed"]
 STATES: tuple[State, ...] = ("opening", "open", "closing", "failed")
@@ -35,6 +36,14 @@ class TooManyOpen(Unavailable):
 
     def __init__(self, max_open: int) -> None:
         super().__init__(f"{max_open:,} projects are open and all of them are in use", 5.0)
+
+
+class OpenQuota(NamedTuple):
+    """The number of projects that a caller's workspace can have in use. For a guest it also applies to projects that
+    are open already, or guests could keep all that members have opened."""
+
+    projects: int
+    is_guest: bool
 
 
 class OpenProject(Struct, frozen=True):
@@ -74,9 +83,21 @@ Action = OpenProject | CloseProject | EnterProject | RejectUse | ProjectGone
 class _Lifecycle:
     """A project that is not closed, or that has failed."""
 
-    __slots__ = ("failure", "failures", "generation", "holders", "not_before", "problem", "retired", "state", "waiting")
+    __slots__ = (
+        "failure",
+        "failures",
+        "generation",
+        "holders",
+        "not_before",
+        "problem",
+        "retired",
+        "state",
+        "waiting",
+        "workspace",
+    )
 
-    def __init__(self) -> None:
+    def __init__(self, workspace: str) -> None:
+        self.workspace = workspace
         self.state: State = "failed"
         self.holders = self.waiting = self.failures = self.generation = 0
         self.not_before = 0.0
@@ -104,6 +125,8 @@ class ProjectLifecycles:
         #: Projects that close when their last user leaves, or at this time.
         self._draining: dict[str, float] = {}
         self._open_count = self._closing = 0
+        #: The projects that are opening or open, by workspace.
+        self._open: dict[str, set[str]] = {}
         self._generations = count(1)
         self._ended: ShareliteError | None = None
         self._actions: list[Action] = []
@@ -122,6 +145,9 @@ class ProjectLifecycles:
     def count(self, state: State) -> int:
         return sum(lifecycle.state == state for lifecycle in self._lifecycles.values())
 
+    def count_open(self, workspace: str) -> int:
+        return len(self._open.get(workspace, ()))
+
     def problem(self, project: str) -> Exception | None:
         """Why the project stopped, or could not be opened the last time."""
         lifecycle = self._lifecycles.get(project)
@@ -139,21 +165,23 @@ class ProjectLifecycles:
         """Identifies the current opening of a project. Pass it to `leave`."""
         return self._lifecycles[project].generation
 
-    def use(self, project: str, now: float) -> bool:
+    def use(self, project: str, now: float, workspace: str = DEFAULT_WORKSPACE, quota: OpenQuota | None = None) -> bool:
         """Request a project. Returns True if the caller holds it now, and False if it must wait.
 
-        Raises TooManyOpen, the error of an opening that has just failed, or the error of a retired project.
+        Raises TooManyOpen, OverQuota, the error of an opening that has just failed, or that of a retired project.
         """
         lifecycle = self._lifecycles.get(project)
         error = lifecycle.retired if lifecycle is not None and lifecycle.retired is not None else self._ended
         if error is not None:
             raise error.with_traceback(None)
+        if quota is not None:
+            self._make_room(project, self._open.get(workspace, set()), quota, now)
         if lifecycle is not None and lifecycle.state == "open":
             lifecycle.holders += 1
             self._idle.pop(project, None)
             return True
         if lifecycle is None or lifecycle.state == "failed":
-            lifecycle = self._begin_opening(project, lifecycle, now)
+            lifecycle = self._begin_opening(project, lifecycle or _Lifecycle(workspace), now)
         lifecycle.waiting += 1
         return False
 
@@ -192,7 +220,7 @@ class ProjectLifecycles:
     def failed(self, project: str, problem: Exception, now: float) -> None:
         """Opening the project has failed."""
         lifecycle = self._lifecycles[project]
-        self._open_count -= 1
+        self._uncount(project, lifecycle)
         lifecycle.state = "failed"
         lifecycle.problem = problem
         if isinstance(problem, DiskError | Damaged):  # reported to operators, and retried automatically
@@ -262,22 +290,37 @@ class ProjectLifecycles:
                     break
         self._sweep(now)
 
-    def _begin_opening(self, project: str, lifecycle: _Lifecycle | None, now: float) -> _Lifecycle:
+    def _make_room(self, project: str, of_workspace: set[str], quota: OpenQuota, now: float) -> None:
+        """Close an idle project of a workspace that is at its quota. Raises OverQuota."""
+        is_open = project in of_workspace
+        others = len(of_workspace) - is_open
+        if others < quota.projects or (is_open and not quota.is_guest):
+            return
+        idle = [each for each in of_workspace if each != project and each in self._idle and not self._is_busy(each)]
+        if others - len(idle) >= quota.projects:
+            what = "projects in use" + " (links and public access get half of the quota)" * quota.is_guest
+            raise OverQuota(what, others - len(idle), quota.projects, "close some")
+        if not is_open:
+            oldest = min(idle, key=self._idle.__getitem__)
+            self._drain(oldest, self._lifecycles[oldest], now)
+
+    def _uncount(self, project: str, lifecycle: _Lifecycle) -> None:
+        self._open_count -= 1
+        self._open[lifecycle.workspace].remove(project)
+        if not self._open[lifecycle.workspace]:
+            del self._open[lifecycle.workspace]
+
+    def _begin_opening(self, project: str, lifecycle: _Lifecycle, now: float) -> _Lifecycle:
         """Start to open a project. Raises TooManyOpen, or the error of an opening that has just failed."""
-        if (
-            lifecycle is not None
-            and lifecycle.state == "failed"
-            and lifecycle.problem is not None
-            and now < lifecycle.not_before
-        ):
+        if lifecycle.state == "failed" and lifecycle.problem is not None and now < lifecycle.not_before:
             raise lifecycle.problem.with_traceback(None)
         if self._open_count >= self._max_open:  # make room: close the least recently used idle project
             idle = next((other for other in self._idle if not self._is_busy(other)), None)
             if idle is None:
                 raise TooManyOpen(self._max_open)
             self._drain(idle, self._lifecycles[idle], now)
-        if lifecycle is None:
-            lifecycle = self._lifecycles[project] = _Lifecycle()
+        self._lifecycles[project] = lifecycle
+        self._open.setdefault(lifecycle.workspace, set()).add(project)
         lifecycle.state = "opening"
         lifecycle.generation = next(self._generations)
         self._open_count += 1
@@ -287,7 +330,7 @@ class ProjectLifecycles:
     def _drain(self, project: str, lifecycle: _Lifecycle, now: float) -> None:
         """Close a project as soon as its last user has left. This cannot be undone."""
         lifecycle.state = "closing"
-        self._open_count -= 1
+        self._uncount(project, lifecycle)
         self._idle.pop(project, None)
         self._draining[project] = now + GRACE_SECONDS
         if not lifecycle.holders:

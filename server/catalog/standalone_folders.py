@@ -13,6 +13,7 @@ from ..pipeline.write_pipeline import WritePipeline
 from ..platforms import system
 from ..project.open_pipeline import commit_first_version, open_pipeline
 from ..project.project import Project
+from ..project.workers import Workers
 from ..schema.contract import Contract
 from ..storage.disk_errors import disk_errors_explained
 from ..storage.project_databases import HISTORY_LOST_MARKER, ProjectDatabases
@@ -34,10 +35,10 @@ from .project_folders import (
 class StandaloneFolders(ProjectFolders):
     """The methods block; call them on a worker."""
 
-    def open(self, project: str) -> Project:
+    def open(self, project: str, workers: Workers | None = None) -> Project:
         """A damaged log.db is rebuilt first."""
         with disk_errors_explained(self._folder(project)):
-            opened = self._open_repairing_log(project, self._open)
+            opened = self._open_repairing_log(project, lambda databases: self._open(databases, workers))
         if self._has_lost_history(project):
             self._history_lost.add(project)
         return opened
@@ -121,14 +122,14 @@ class StandaloneFolders(ProjectFolders):
                 raise
         return open(self._databases(project))
 
-    def _open(self, databases: ProjectDatabases) -> Project:
+    def _open(self, databases: ProjectDatabases, workers: Workers | None) -> Project:
         if not databases.log_path.exists():
             raise NotFound("log of project", databases.project)
         check_version(databases, databases.version())  # else recovery would accept an empty log
         self._files.make_folder(databases.data_path.parent)
         pipeline = self._open_pipeline(databases, "")
         try:
-            return self._build_project(pipeline, databases)
+            return self._build_project(pipeline, databases, workers)
         except BaseException:
             pipeline.close()
             raise

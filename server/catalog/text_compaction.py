@@ -19,6 +19,7 @@ from weakref import WeakKeyDictionary
 
 from ..common.errors import DiskError, Rejected, Unavailable
 from ..common.model import Mutation
+from ..common.names import DEFAULT_WORKSPACE
 from ..processes.budget import Reservation, SharedSlots
 from ..processes.worker_process import WorkerProcess
 from ..project.project import Project
@@ -205,9 +206,9 @@ class TextCompaction(LogFollower):
         stored = await project.readers.query(partial(shared_text.read_text, contract, text))
         if stored is None:
             return True
-        with Reservation(project.memory, "shared texts") as memory:  # it may wait long for a process
+        with Reservation(project.memory, f"shared texts of {project.workspace}") as memory:  # it may wait long
             memory.add(stored.size)
-            compaction = await self._processes.merge(project.id, stored)
+            compaction = await self._processes.merge(project.id, stored, project.workspace)
         if compaction.update is None and not compaction.deleted:
             return True
         if compaction.update is not None:
@@ -229,7 +230,8 @@ async def _store(
     """Returns the code `conflict` or `too_large` of a rejection. Raises Rejected for others."""
     edit = await asyncio.to_thread(shared_text.compaction_edit, contract, text, stored, compaction)
     tag = DISCARD_TAG if compaction.update is None else TAG
-    rejection = (await project.mutate(Mutation(USER, edit, contract=contract.hash, tag=tag))).rejection
+    mutation = Mutation(USER, edit, contract=contract.hash, tag=tag, ignores_quota=True)  # exports depend on it
+    rejection = (await project.mutate(mutation)).rejection
     if rejection is not None and rejection.code not in ("conflict", "too_large"):
         raise Rejected(rejection.code, rejection.message)
     return None if rejection is None else rejection.code
@@ -248,28 +250,29 @@ class TextProcesses:
         self._quick = WorkerProcess(MODULE, idle_seconds=IDLE_SECONDS)
         self._slow = WorkerProcess(MODULE, idle_seconds=IDLE_SECONDS)
         self._quick_slot = SharedSlots(1, 1)
-        self._slow_lock = asyncio.Lock()
+        self._slow_slot = SharedSlots(1, 1)
         self._slow_until: dict[str, float] = {}
 
     def close(self) -> None:
         self._quick.close()
         self._slow.close()
 
-    async def merge(self, project: str, stored: StoredText) -> Compaction:
+    async def merge(self, project: str, stored: StoredText, workspace: str = DEFAULT_WORKSPACE) -> Compaction:
         """An update is invalid if the process fails twice while applying it. A single failure may have other causes.
 
         Raises Unavailable if the failures have no common cause.
         """
         self._slow_until = {each: end for each, end in self._slow_until.items() if end > time.monotonic()}
         if project not in self._slow_until:
-            async with self._quick_slot.hold(project if stored.size <= SMALL_BYTES else "large texts"):
+            holder = project if stored.size <= SMALL_BYTES else f"large texts of {workspace}"
+            async with self._quick_slot.of(workspace).hold(holder):
                 result = await _run_process(self._quick, "compact", stored, QUICK_SECONDS)
             if isinstance(result, Compaction):
                 return result
             self._slow_until[project] = time.monotonic() + SLOW_SECONDS
         failures = []
         for _ in range(2):
-            async with self._slow_lock:
+            async with self._slow_slot.hold(workspace):
                 result = await _run_process(self._slow, "trace", stored, STEP_SECONDS)
             if isinstance(result, Compaction):
                 return result

@@ -7,7 +7,6 @@ from collections import Counter, defaultdict
 from collections.abc import Callable
 from ipaddress import IPv6Address, IPv6Network
 
-MAX_CONNECTIONS = 20_000
 #: Memory for what all connections have received but not processed, or have not sent yet.
 MAX_BUFFERED_BYTES = 1 << 30
 #: Smaller buffers are not counted.

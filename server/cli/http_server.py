@@ -22,12 +22,11 @@ from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIO
 from websockets.frames import Frame
 
 from ..api.http import error_responses
-from ..config import Limits
+from ..config import KIB, Limits
 from ..platforms import system
 from ..processes.budget import FREE_BYTES
-from .connection_limit import MAX_BUFFERED_BYTES, MAX_CONNECTIONS, ConnectionLimit
+from .connection_limit import MAX_BUFFERED_BYTES, ConnectionLimit
 
-LIMITS = Limits()
 #: Time limit for receiving the head of a request.
 HEAD_SECONDS = 10.0
 #: Input is parsed in pieces of this size, so that many tiny frames cannot block the event loop.
@@ -51,8 +50,9 @@ LINGER_SECONDS = 5.0
 class HttpProtocol(HttpToolsProtocol):
     """HTTP with limits for the size and duration of request heads, and for clients that do not read responses."""
 
-    def __init__(self, limit: ConnectionLimit, **more: Any) -> None:
+    def __init__(self, limit: ConnectionLimit, max_head_bytes: int, **more: Any) -> None:
         super().__init__(**more)
+        self._max_head_bytes = max_head_bytes
         self._limit = limit
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
@@ -78,7 +78,7 @@ class HttpProtocol(HttpToolsProtocol):
         self._unset_keepalive_if_required()
         self._received += len(data)
         while data and not self.transport.is_closing():
-            available = LIMITS.header - self._head_bytes if self._in_head else len(data)
+            available = self._max_head_bytes - self._head_bytes if self._in_head else len(data)
             piece = data[:available]
             data = data[available:]
             if self._in_head:
@@ -90,8 +90,9 @@ class HttpProtocol(HttpToolsProtocol):
                 return
             except httptools.HttpParserError:
                 self._reject("400 Bad Request", "bad_request", "the request is not HTTP")
-            if self._in_head and self._head_bytes >= LIMITS.header:
-                self._reject("431 Request Header Fields Too Large", "too_large", "headers: at most 32 KiB")
+            if self._in_head and self._head_bytes >= self._max_head_bytes:
+                why = f"headers: at most {self._max_head_bytes / KIB:g} KiB"
+                self._reject("431 Request Header Fields Too Large", "too_large", why)
         self._limit.count_buffers(self.transport, self._buffered)
 
     def _buffered(self) -> int:
@@ -295,20 +296,21 @@ class HttpServer(uvicorn.Server):
         await super().shutdown(sockets)
 
 
-def uvicorn_config(app: ASGIApp, **more: Any) -> uvicorn.Config:
+def uvicorn_config(app: ASGIApp, limits: Limits | None = None, **more: Any) -> uvicorn.Config:
     """The uvicorn configuration of Sharelite."""
-    limit = ConnectionLimit(min(MAX_CONNECTIONS, system.open_file_limit() // 2), MAX_BUFFERED_BYTES)
+    limits = limits or Limits()
+    limit = ConnectionLimit(min(limits.connections, system.open_file_limit() // 2), MAX_BUFFERED_BYTES)
     return uvicorn.Config(
         app,
-        http=partial(HttpProtocol, limit),  # type: ignore[arg-type]
+        http=partial(HttpProtocol, limit, limits.header),  # type: ignore[arg-type]
         ws=partial(WebsocketProtocol, limit),  # type: ignore[arg-type]
-        ws_max_size=LIMITS.frame,
+        ws_max_size=limits.frame,
         ws_per_message_deflate=False,
         ws_ping_interval=20.0,
         ws_ping_timeout=20.0,
         timeout_keep_alive=30,
         timeout_graceful_shutdown=10,
-        h11_max_incomplete_event_size=LIMITS.header,
+        h11_max_incomplete_event_size=limits.header,
         access_log=False,
         server_header=False,
         log_config=None,

@@ -89,6 +89,17 @@ class BatchTooLarge(Unavailable):
         super().__init__("the mutations of this batch exceed a limit together")
 
 
+class OverQuota(Unavailable):
+    """A workspace has used up a quota. Nothing is recorded, so a client can keep its edits and send them later."""
+
+    code = "over_quota"
+
+    def __init__(self, what: str, used: int, quota: int, advice: str) -> None:
+        super().__init__(f"the workspace has {used:,} {what}, and its quota is {quota:,}", 10.0)
+        self.excess = used - quota
+        self.message = f"{self.why}; {advice}, or ask the operator for a higher quota"
+
+
 class DiskError(Unavailable):
     """The disk does not allow opening or writing files. An operator has to fix it."""
 

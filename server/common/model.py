@@ -204,6 +204,8 @@ class Mutation(Struct, frozen=True):
     acked: int = 0
     #: The display name of the user. It comes from their identity, never from the push.
     user_name: str | None = None
+    #: The server's own work, which continues in a workspace that is over its quota of bytes.
+    ignores_quota: bool = False
 
 
 class Rejection(Struct, frozen=True):

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from ..common.errors import Rejected
+from ..common.errors import BatchTooLarge, OverQuota, Rejected
 from ..common.model import (
     Commit,
     CommitKind,
@@ -43,6 +43,8 @@ from .isolated_dry_run import Touched
 
 #: Copies of its changes that exist while a commit is encoded, logged and applied.
 COMMIT_COPIES = 7
+#: This far over the quota of bytes, even the outcomes of rejections and no-ops are no longer recorded.
+MAX_EXCESS_BYTES = 1 << 30
 SCAN_COMMITS = 1000
 SCAN_BYTES = 8 << 20
 #: The translations of all projects, which each hold two contracts.
@@ -244,6 +246,21 @@ def runs_foreign_sql(mutations: Sequence[Mutation], contract: Contract) -> bool:
     if any(isinstance(body, FunctionCall | PreparedChanges) for body in bodies):
         return False
     return bool(contract.triggers) or any(isinstance(body, Sql) and body.statements for body in bodies)
+
+
+def require_deletions(
+    mutations: Sequence[Mutation], results: Sequence[ExecutionResult], over_quota: OverQuota, batch_size: int
+) -> None:
+    """Raises `over_quota` unless a dry run has only deleted rows and cleared values; BatchTooLarge for a batch of
+    several mutations, so that each gets its own answer."""
+    for mutation, result in zip(mutations, results, strict=True):
+        if result.changes:
+            values = (value for change in result.changes for value in (change.new or {}).values())
+            adds = any(change.op == "i" for change in result.changes) or any(value is not None for value in values)
+        else:
+            adds = over_quota.excess > MAX_EXCESS_BYTES and (mutation.id is not None or _is_merge(mutation))
+        if adds and not mutation.ignores_quota:
+            raise over_quota if batch_size == 1 else BatchTooLarge()
 
 
 def _is_merge(mutation: Mutation) -> bool:

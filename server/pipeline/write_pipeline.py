@@ -14,7 +14,7 @@ import apsw
 from msgspec import Struct
 
 from ..cluster.single_node import PendingReplication, ReplicationResult
-from ..common.errors import DiskFull, MutationOutcomeUnknown, NotLeading, NotProcessed, Rejected, Unavailable
+from ..common.errors import DiskFull, MutationOutcomeUnknown, NotLeading, NotProcessed, OverQuota, Rejected, Unavailable
 from ..common.model import Base, Commit, EncodedCommit, MergeSource, Mutation, NamedVersion, Outcome
 from ..common.sqlite_errors import is_damage
 from ..processes.budget import Reservation
@@ -30,7 +30,7 @@ from ..sync.mutations.dry_run import ExecutionResult
 from ..sync.mutations.mutation_ids import MutationIds
 from ..sync.mutations.open_transaction import OpenTransaction, WriteConflict
 from ..sync.mutations.server_functions import ServerFunction
-from .batch_executor import BatchExecutor, Isolate, Translations, now, runs_foreign_sql
+from .batch_executor import BatchExecutor, Isolate, Translations, now, require_deletions, runs_foreign_sql
 from .interfaces import Inbox, Replicator
 from .isolated_dry_run import Touched
 from .project_files import ProjectFiles
@@ -143,9 +143,10 @@ class WritePipeline:
         in_thread: InThread,
         isolate: Isolate | None = None,
         memory: Reservation | None = None,
+        over_quota: OverQuota | None = None,
     ) -> BatchResult:
         """Take a batch through the whole write path. `isolate` runs SQL from clients in another process. The caller
-        releases `memory`, which is reserved for the commits.
+        releases `memory`, which is reserved for the commits. With `over_quota`, only deletions are accepted.
 
         Raises apsw errors if a file is broken. The caller must close the project then, and also after cancelling this.
         """
@@ -154,6 +155,8 @@ class WritePipeline:
         def propose(
             admitted: AdmittedBatch, results: Sequence[ExecutionResult]
         ) -> tuple[ProposedBatch, ReplicationResult | None]:
+            if over_quota is not None:
+                require_deletions(admitted.mutations, results, over_quota, len(batch))
             proposed = self._propose_batch(admitted, results, memory)
             # A single server has nothing to wait for. Applying in a call of its own costs one writer a tenth more.
             return proposed, self._apply(proposed, delivered)

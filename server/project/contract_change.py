@@ -64,6 +64,10 @@ async def upgrade_contract(
         await project.catch_up()
         if isinstance(target, str):
             contract = await derive_contract(workers.queries, project.id, project.contract, target)
+            if (over_quota := workers.over_quota()) and len(str(contract.document)) > len(
+                str(project.contract.document)
+            ):
+                raise over_quota  # tables, columns and indexes can still be dropped
         else:
             contract = target
         number = await project.read(contract_number) if versions else 0

@@ -1,4 +1,4 @@
-"""Shares the event loop fairly between projects, so that a busy one does not delay the others."""
+"""Shares the event loop fairly between workspaces and their projects, so that a busy one does not delay the others."""
 
 from __future__ import annotations
 
@@ -6,12 +6,14 @@ import asyncio
 from collections import deque
 from collections.abc import Callable
 
+from ..common.names import DEFAULT_WORKSPACE
+
 #: Steps in one pass of the event loop. More of them cost less, but delay the other projects.
 STEPS_PER_PASS = 4
 
 
 class FairScheduler:
-    """Runs a few steps of work in each pass of the event loop, round-robin over the waiting projects.
+    """Runs a few steps of work in each pass of the event loop, round-robin over workspaces, then over their projects.
 
     Without it, the loop handles 300 requests for a busy project in one pass, and every request for another project
     waits for all of them, each time that it awaits something. Steps of one project keep their order. Event loop's
@@ -19,21 +21,21 @@ class FairScheduler:
     """
 
     def __init__(self) -> None:
-        #: By project, in the order in which they are served.
-        self._waiting: dict[str, deque[Callable[[], object]]] = {}
+        #: By workspace and project, in the order in which they are served.
+        self._waiting: dict[str, dict[str, deque[Callable[[], object]]]] = {}
         self._scheduled = False
 
-    def run(self, project: str, step: Callable[[], object]) -> None:
+    def run(self, project: str, step: Callable[[], object], workspace: str = DEFAULT_WORKSPACE) -> None:
         """Schedule `step` for a later pass."""
-        self._waiting.setdefault(project, deque()).append(step)
+        self._waiting.setdefault(workspace, {}).setdefault(project, deque()).append(step)
         if not self._scheduled:
             self._scheduled = True
             asyncio.get_running_loop().call_soon(self._run_pass)
 
-    async def wait_for_turn(self, project: str) -> None:
+    async def wait_for_turn(self, project: str, workspace: str) -> None:
         """Continue the calling task as a step of a later pass."""
         turn = asyncio.Event()
-        self.run(project, turn.set)
+        self.run(project, turn.set, workspace)
         await turn.wait()
 
     def _run_pass(self) -> None:
@@ -41,11 +43,15 @@ class FairScheduler:
             for _ in range(STEPS_PER_PASS):
                 if not self._waiting:
                     break
-                project, steps = next(iter(self._waiting.items()))
-                del self._waiting[project]
+                workspace = next(iter(self._waiting))
+                projects = self._waiting.pop(workspace)
+                project = next(iter(projects))
+                steps = projects.pop(project)
                 step = steps.popleft()
                 if steps:
-                    self._waiting[project] = steps  # behind the other projects
+                    projects[project] = steps  # behind the other projects
+                if projects:
+                    self._waiting[workspace] = projects
                 step()
         finally:  # after everything that the steps have scheduled
             self._scheduled = bool(self._waiting)

@@ -18,6 +18,7 @@ from ..platforms import system
 from ..project.open_pipeline import commit_first_version, open_pipeline
 from ..project.project import Project
 from ..project.project_interfaces import Replication
+from ..project.workers import Workers
 from ..schema.contract import Contract
 from ..storage.disk_errors import disk_errors_explained
 from ..storage.project_databases import ProjectDatabases
@@ -45,10 +46,10 @@ class ReplicaFolders(ProjectFolders):
         super().__init__(resources, replication)
         self._cluster = cluster
 
-    def open(self, project: str) -> Project:
+    def open(self, project: str, workers: Workers | None = None) -> Project:
         """Also applies what the cluster has delivered."""
         with disk_errors_explained(self._folder(project)):
-            return self._open(self._databases(project))
+            return self._open(self._databases(project), workers)
 
     async def reopen_catalog(self, stopped: Project) -> Project:
         """The node shuts down instead."""
@@ -149,7 +150,7 @@ class ReplicaFolders(ProjectFolders):
             self._files.unlink(self._data / "synced-index")
             self._files.unlink(self._data / REFETCH_MARKER)
 
-    def _open(self, databases: ProjectDatabases) -> Project:
+    def _open(self, databases: ProjectDatabases, workers: Workers | None) -> Project:
         project = databases.project
         first = self._cluster.apply_queue(project).peek()
         if first is None and (not databases.log_path.exists() or databases.version() == 0):
@@ -163,7 +164,7 @@ class ReplicaFolders(ProjectFolders):
             pipeline.catch_up()
             check_version(databases, pipeline.position.version)
             self._files.sync_folder(databases.data_path.parent)
-            return self._build_project(pipeline, databases)
+            return self._build_project(pipeline, databases, workers)
         except BaseException:
             pipeline.close()
             raise

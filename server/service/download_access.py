@@ -196,5 +196,5 @@ class DownloadAccess:
             version = at or project.version
             lines = CommitReader(self._access, project, project.history.dropped_version, memory).lines(version)
             return ExportedFile(form, version, project.epoch, {}, lines)
-        export = await self._services.exports.export(project, client, form, at, excel)
+        export = await self._services.exports.export(project, client, self._access.is_guest, form, at, excel)
         return ExportedFile(form, export.version, project.epoch, export.skipped, export.content)

@@ -35,13 +35,14 @@ async def answer_follower(services: Services, follower: str, request: SqlForLead
     failure = state = None
     transaction: InteractiveTransaction | None = None
     try:
-        sql = SqlAccess(await ProjectAccess.find(services, request.identity, request.project, ProjectAction.QUERY))
+        access = await ProjectAccess.find(services, request.identity, request.project, ProjectAction.QUERY)
+        sql = SqlAccess(access)
         match step := request.step:
             case BeginStep():
                 transaction = await sql.begin(step.mode, client=None)
             case RunStep():
                 transaction = None if step.transaction is None else sql.transaction(step.transaction)
-                with Reservation(services.catalog.memory, f"user {request.identity.user}") as memory:
+                with Reservation(access.memory, f"user {request.identity.user}") as memory:
                     memory.add(len(step.statements))
                     run = await offload_if_large(_decode, step, len(step.statements))
                     response = await (sql.run(run) if transaction is None else sql.run_in(transaction, run))

@@ -47,6 +47,7 @@ class WorkspaceAction(Enum):
     MANAGE = "owner", "get and change its settings, and remove users from all its projects"
     DELETE = "owner", "delete it with all its projects"
     MANAGE_WEBHOOKS = "owner", "list, add, test and remove its webhooks"
+    SET_QUOTAS = "admin", "change its quotas"
 
     def __init__(self, role: Literal["user", "member", "owner", "admin"], description: str) -> None:
         self.role = role

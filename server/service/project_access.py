@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import logging
 import secrets
-from contextlib import AbstractAsyncContextManager, AsyncExitStack, nullcontext
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, AsyncExitStack, nullcontext
+from functools import cached_property
 from typing import Any, Literal, NamedTuple
 
 from ..access.auth import Identity
@@ -15,6 +16,7 @@ from ..catalog.catalog_records import ProjectRecord
 from ..common.errors import Forbidden, NotFound, ShareliteError, Unauthenticated
 from ..common.model import ContractChange, Mutation, Outcome
 from ..common.names import DEFAULT_WORKSPACE
+from ..processes.budget import ByteBudget
 from ..project.project import Project
 from ..project.search.project_search import Hits, SearchQuery, find
 from ..project.sql.project_sql import wait_for_version
@@ -128,7 +130,22 @@ class ProjectAccess:
     def _open(self) -> AbstractAsyncContextManager[Project]:
         if self._kept_open is not None and self._kept_open.ended is None:
             return nullcontext(self._kept_open)
-        return self.services.catalog.hold(self.id)
+        catalog = self.services.catalog
+        return catalog.hold(self.id, catalog.quotas.open_quota(self.record.workspace, self.is_guest))
+
+    @cached_property
+    def is_guest(self) -> bool:
+        """Whether the caller comes through a link or `public`. Guests get only a part of what the workspace may use."""
+        return not self.is_listed
+
+    @property
+    def memory(self) -> ByteBudget:
+        """The budget for the caller's requests and responses."""
+        return self.services.catalog.memory.of(self.record.workspace, self.is_guest)
+
+    def connection(self) -> AbstractContextManager[None]:
+        """Count a socket or an event stream towards the quota of the workspace. Raises OverQuota."""
+        return self.services.catalog.quotas.connection(self.record.workspace, self.is_guest)
 
     async def keep_open(self, action: ProjectAction, stack: AsyncExitStack) -> Project:
         """Like `hold`, but for all actions of a connection. The connection closes `stack` when it ends, and puts
@@ -211,6 +228,7 @@ class ProjectAccess:
             self.require(ProjectAction.UPDATE)
             if changed.get("name") not in (None, self.record.name):
                 require_in(self.identity, self.record.workspace, WorkspaceAction.CREATE)
+            catalog.quotas.count_change(self.record.workspace, len(changed.get("meta", "")))
             self.record = await catalog.update(self.id, self.identity.user, **changed)
         logger.info("project updated", extra=self.log_fields())
 

@@ -60,7 +60,7 @@ class Services:
         self.webhooks = webhooks
         self.limits = limits
         self.workspace_deletion = WorkspaceDeletion(catalog, imports.cancel_in_workspace, webhooks.shorten_queues)
-        self.transactions = InteractiveTransactions()
+        self.transactions = InteractiveTransactions(limits)
         self.stopping = False
         self._watchers: set[asyncio.Event] = set()
 

@@ -44,6 +44,7 @@ class SharingAccess:
                 raise Conflict(
                     f"a project can have {self._limits.members:,} members; remove some, or grant its workspace"
                 )
+            self._catalog.quotas.count_change(access.record.workspace)
             member = await self._grants.put_member(access.record, user, role, display_name(name or ""), self._user)
         logger.info("member set", extra=access.log_fields(member=user, role=role))
         return member
@@ -75,6 +76,7 @@ class SharingAccess:
         async with self._changing(ProjectAction.SHARE):
             if len(await self._grants.links(access.id)) >= self._limits.links:
                 raise Conflict(f"a project can have {self._limits.links:,} links, including expired ones; revoke some")
+            self._catalog.quotas.count_change(link.workspace)
             await self._grants.add_link(link)
         logger.info("link created", extra=access.log_fields(link=link.id, role=role))
         return link, token

@@ -78,7 +78,13 @@ class SqlAccess:
         mode = _allowed_mode(access, mode)
         async with access.hold(ProjectAction.QUERY) as project:  # the transaction keeps the project open afterwards
             return await self._transactions.begin(
-                project, access.identity.user, access.identity.name, mode, partial(_may_continue, access), client
+                project,
+                access.identity.user,
+                access.identity.name,
+                mode,
+                partial(_may_continue, access),
+                client,
+                access.is_guest,
             )
 
     def transaction(self, name: str) -> InteractiveTransaction:

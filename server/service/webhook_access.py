@@ -31,6 +31,7 @@ class WebhookAccess:
 
     async def add(self, url: str, events: Collection[EventType]) -> WebhookRecord:
         self._workspace.require(WorkspaceAction.MANAGE_WEBHOOKS)
+        self._workspace.services.catalog.quotas.count_change(self._name, len(url))
         webhook = await self._webhooks.add(self._name, url, events, self._user)
         logger.info("webhook added", extra={"workspace": self._name, "webhook": webhook.id, "user": self._user})
         return webhook

@@ -5,11 +5,13 @@ from __future__ import annotations
 import logging
 from typing import Any, NamedTuple
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from ..access.auth import Identity
-from ..catalog.catalog_records import ProjectRecord, ProjectSettings, WorkspaceRecord
+from ..catalog.catalog_records import QUOTA_COLUMNS, ProjectRecord, ProjectSettings, WorkspaceRecord
 from ..catalog.project_index import PageRequest
+from ..catalog.quotas.workspace_quotas import Quotas
 from ..common.errors import AlreadyExists, BadRequest, NotFound
 from ..common.names import valid_workspace_name
 from ..schema.contract_inference import empty_contract
@@ -27,6 +29,16 @@ class ForkOrigin(NamedTuple):
 
     project: str
     version: int | str | None
+
+
+class WorkspaceUsage(Struct, frozen=True):
+    """`bytes`: rows, history and unfinished imports, a few seconds ago. `open_projects` and `connections` (sockets and
+    event streams) are those of the node that answers."""
+
+    projects: int
+    bytes: int
+    open_projects: int
+    connections: int
 
 
 class WorkspaceAccess:
@@ -87,6 +99,7 @@ class WorkspaceAccess:
     def _for_new_project(self, settings: ProjectSettings) -> ProjectSettings:
         """The operator does not become a member: their access must end with their token."""
         self.require(WorkspaceAction.CREATE)
+        self._catalog.quotas.count_change(self.name, len(settings.meta))
         return replace(settings, workspace=self.name, has_owner=not self.identity.admin, owner_name=self.identity.name)
 
     async def _find_earlier_attempt(self, request: str | None) -> ProjectRecord | None:
@@ -116,13 +129,25 @@ class WorkspaceAccess:
         self.require(WorkspaceAction.MANAGE)
         return self._catalog.workspaces.get(self.name)
 
-    async def count_projects(self) -> int:
+    def quotas(self) -> Quotas:
         self.require(WorkspaceAction.MANAGE)
-        return await self._catalog.projects.count(self.name)
+        return self._catalog.quotas.of(self.name)
+
+    async def usage(self) -> WorkspaceUsage:
+        self.require(WorkspaceAction.MANAGE)
+        catalog = self._catalog
+        name = self.name
+        projects = await catalog.projects.count(name)
+        quotas = catalog.quotas
+        return WorkspaceUsage(projects, quotas.used_bytes(name), catalog.count_open(name), quotas.connections(name))
 
     async def update(self, **settings: Any) -> None:
         """Change fields of `WorkspaceRecord`."""
         self.require(WorkspaceAction.MANAGE)
+        if settings.keys() & QUOTA_COLUMNS:
+            self.require(WorkspaceAction.SET_QUOTAS)
+        if not self.identity.admin:
+            self._catalog.quotas.count_change(self.name)
         await self._catalog.workspaces.update(self.name, self._user, **settings)
         logger.info("workspace updated", extra={"workspace": self.name, "user": self._user})
 

@@ -231,6 +231,14 @@ class ProjectDatabases:
         wal = self.data_path.with_name(self.data_path.name + "-wal")
         return sum(path.stat().st_size for path in (self.data_path, wal) if path.exists())
 
+    def stored_bytes(self) -> int:
+        """The size of rows and history: the used pages of both files, and the base of the log. Unlike the sizes of the
+        files, it shrinks when rows are deleted. Use it like a writable connection."""
+        size = sum(base.stat().st_size for base in self.data_path.parent.glob("base-*.db"))
+        for file in filter(None, (self._writer, self._log)):
+            size += (file.pragma("page_count") - file.pragma("freelist_count")) * file.pragma("page_size")
+        return size
+
     def version(self) -> int:
         """Newest version in the log; 0 if there is none."""
         with closing(self.log_reader()) as reader:

@@ -9,14 +9,16 @@ import asyncio
 import logging
 import secrets
 import shutil
-from collections.abc import AsyncGenerator, Mapping
-from contextlib import AsyncExitStack
+from collections.abc import AsyncGenerator, Callable, Mapping
+from contextlib import AbstractAsyncContextManager, AsyncExitStack
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 import apsw
 
 from ..common.errors import ShareliteError, Unavailable
+from ..config import Limits
 from ..platforms import system
 from ..processes.budget import SharedSlots
 from ..processes.worker_process import WorkerCall, WorkerProcess
@@ -32,9 +34,6 @@ logger = logging.getLogger(__name__)
 Form = Literal["db", "sql", "json", "csv", "zip"]
 #: Exports that work at the same time. Others wait.
 MAX_WORKING = 4
-#: Limit on open exports, including those with slow readers. Each one needs a process and a copy.
-MAX_OPEN = 32
-MAX_OPEN_PER_CLIENT = 10
 #: Required disk space as a multiple of the database size: the copy, the database generated from it, and a reserve.
 SPACE_FACTOR = 3
 POSITION = 'SELECT version FROM "_sharelite" WHERE id=1'
@@ -57,11 +56,11 @@ class Export(NamedTuple):
 class ExportService:
     """Use on the event loop's thread."""
 
-    def __init__(self, files: Files, data: Path) -> None:
+    def __init__(self, files: Files, data: Path, limits: Limits) -> None:
         self._files = files
         self._folder = data / "exports"
-        self._open = SharedSlots(MAX_OPEN, MAX_OPEN_PER_CLIENT)
-        self._working = SharedSlots(MAX_WORKING, MAX_WORKING // 2)
+        self._open = SharedSlots(limits.exports, limits.exports_per_user, limits.workspace_share)
+        self._working = SharedSlots(MAX_WORKING, MAX_WORKING // 2, limits.workspace_share)
         self._cleanups: set[asyncio.Task[None]] = set()
 
     def start(self) -> None:
@@ -69,7 +68,7 @@ class ExportService:
         self._files.remove_folder(self._folder)
 
     async def export(
-        self, project: Project, client: str, form: Form, at: int | None = None, for_excel: bool = False
+        self, project: Project, client: str, is_guest: bool, form: Form, at: int | None = None, for_excel: bool = False
     ) -> Export:
         """Start an export for a client. `at` selects an earlier version. Closing the content stops the work.
 
@@ -82,10 +81,11 @@ class ExportService:
             with system.using(folder):  # it continues if the request is cancelled
                 return self._copy(reader.connection, folder / "copy.db")
 
+        working = partial(self._working.of(project.workspace, is_guest).hold, client)
         slot = AsyncExitStack()
-        await slot.enter_async_context(self._open.hold(client))
+        await slot.enter_async_context(self._open.of(project.workspace, is_guest).hold(client))
         try:
-            async with self._working.hold(client):
+            async with working():
                 await asyncio.to_thread(self._files.make_folder, folder)
                 if at is not None:
                     await project.history.snapshot(at)
@@ -95,19 +95,24 @@ class ExportService:
         except BaseException:
             await self._clean_up(folder, process, slot)
             raise
-        return Export(version, skipped or {}, self._stream(folder, process, slot, call, client))
+        return Export(version, skipped or {}, self._stream(folder, process, slot, call, working))
 
     async def close(self) -> None:
         """Wait until finished exports are cleaned up."""
         await asyncio.gather(*self._cleanups, return_exceptions=True)
 
     async def _stream(
-        self, folder: Path, process: WorkerProcess, slot: AsyncExitStack, call: WorkerCall, client: str
+        self,
+        folder: Path,
+        process: WorkerProcess,
+        slot: AsyncExitStack,
+        call: WorkerCall,
+        working: Callable[[], AbstractAsyncContextManager[None]],
     ) -> AsyncGenerator[bytes]:
         """Reads one part per slot, so that an export with a slow reader does not block others."""
         try:
             while True:
-                async with self._working.hold(client):
+                async with working():
                     part: bytes | None = await _next_part(call)
                 if part is None:
                     return

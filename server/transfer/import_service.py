@@ -24,6 +24,7 @@ from msgspec import Struct
 
 from ..catalog.catalog import Catalog, new_record
 from ..catalog.catalog_records import ProjectSettings
+from ..catalog.quotas.workspace_quotas import Upload
 from ..common.errors import (
     AlreadyExists,
     Conflict,
@@ -57,8 +58,6 @@ EXPIRY_CHECK_SECONDS = 600.0
 #: Required disk space as a multiple of the file size: the file, the imported database, its copy as data.db, and a
 #: reserve.
 SPACE_FACTOR = 4
-#: Files converted in parallel, each of another user.
-CONCURRENCY = 2
 #: Longest wait of a CSV upload for its turn.
 CSV_WAIT_SECONDS = 120.0
 PIECE = 1 << 20
@@ -108,15 +107,17 @@ class ImportService:
         self._locks: dict[str, asyncio.Lock] = {}
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._cleanups: set[asyncio.Task[None]] = set()
-        self._slots = SharedSlots(CONCURRENCY, 1)
+        self._slots = SharedSlots(limits.running_imports, 1, limits.workspace_share)
         #: A client waits for the answer to a CSV file, so these do not queue behind databases, which can take hours.
-        self._csv_slots = SharedSlots(CONCURRENCY, 1)
+        self._csv_slots = SharedSlots(limits.running_imports, 1, limits.workspace_share)
 
     async def import_csv(
         self, project: str, content: bytes, options: csv_import.CsvOptions, user: str, user_name: str | None
     ) -> csv_import.CsvImported:
         """Add the rows of a CSV file to a table. Raises Unavailable, and as `csv_import.import_csv`."""
-        slot = self._csv_slots.hold(user, CSV_WAIT_SECONDS, "importing CSV files")
+        slot = self._csv_slots.of(self._catalog.workspace_of(project)).hold(
+            user, CSV_WAIT_SECONDS, "importing CSV files"
+        )
         async with slot, self._catalog.hold(project) as opened:
             return await csv_import.import_csv(opened, content, options, user, user_name, self._limits.mutation)
 
@@ -133,6 +134,7 @@ class ImportService:
                 job.state = "ready" if record is not None and record.state == "ready" else "receiving"
             if job.state == "receiving":
                 job.received = min(job.size, self._path(job).stat().st_size if self._path(job).exists() else 0)
+            self._count(job, job.unfinished)
 
     def expire_regularly(self) -> None:
         """Remove old imports in the background, until `close`."""
@@ -169,8 +171,8 @@ class ImportService:
         return sorted(own, key=lambda each: (each.created, each.id))
 
     async def begin(self, settings: ProjectSettings, size: int, user: str) -> Import:
-        """Start an import. Raises AlreadyExists, Rejected (invalid name), TooLarge, RateLimited and Unavailable (no
-        disk space)."""
+        """Start an import. Raises AlreadyExists, Rejected (invalid name), TooLarge, RateLimited, OverQuota and
+        Unavailable (no disk space)."""
         self._catalog.workspaces.require_not_deleting(settings.workspace)
         name = new_record(settings, user, None).name
         if name is not None and self._catalog.projects.by_name(settings.workspace, name) is not None:
@@ -181,7 +183,10 @@ class ImportService:
         if sum(each.user == user and each.unfinished for each in self._imports.values()) >= self._limits.imports:
             raise RateLimited("unfinished imports", 60.0)
         new = Import(new_project_id(settings.workspace), settings, user, size, time.time_ns() // 1_000_000)
-        await self._in_thread(self._prepare, new)
+        async with self._catalog.workspaces.lock(settings.workspace):
+            await self._catalog.quotas.require_room(settings.workspace, size)
+            await self._in_thread(new, self._prepare, new)
+            self._count(new, True)
         self._imports[new.id] = new
         return new
 
@@ -194,7 +199,7 @@ class ImportService:
                 raise Conflict(f"expected the piece at offset {job.received:,}, got {offset:,}")
             if offset + len(piece) > job.size:
                 raise TooLarge("the file", offset + len(piece), job.size)
-            await self._in_thread(self._append, job, offset, piece)
+            await self._in_thread(job, self._append, job, offset, piece)
             job.received = offset + len(piece)
         return job
 
@@ -210,7 +215,7 @@ class ImportService:
             project = new_project_id(job.settings.workspace)
             # Written first: if the disk is full, the import is still `receiving` and can be finished later.
             await self._in_thread(
-                self._write, msgspec.structs.replace(job, state="working", problem=None, project=project)
+                job, self._write, msgspec.structs.replace(job, state="working", problem=None, project=project)
             )
             job.state = "working"
             job.problem = None
@@ -244,12 +249,13 @@ class ImportService:
             task.cancel()
             await asyncio.gather(task, return_exceptions=True)
         self._imports.pop(job.id, None)
+        self._count(job, False)
         self._locks.pop(job.id, None)
-        await self._in_thread(self._files.remove_folder, self._folder / job.id)
+        await self._in_thread(job, self._files.remove_folder, self._folder / job.id)
 
     async def _run(self, job: Import, digest: str | None) -> None:
         try:
-            async with self._slots.hold(job.user):
+            async with self._slots.of(job.settings.workspace).hold(job.user):
                 await self._create_project(job, digest)
             job.state = "ready"
             job.progress = None
@@ -273,25 +279,32 @@ class ImportService:
             job.progress = None
         finally:
             self._tasks.pop(job.id, None)
+            self._count(job, job.unfinished)
         logger.info("import %s", job.state, extra={"import": job.id, "project": job.project, "user": job.user})
-        await self._in_thread(self._save_result, job)
+        await self._in_thread(job, self._save_result, job)
 
     async def _create_project(self, job: Import, digest: str | None) -> None:
         folder = self._folder / job.id
         base = folder / "base.db"
-        if digest is not None and await self._in_thread(_hash, self._path(job)) != digest:
+        if digest is not None and await self._in_thread(job, _hash, self._path(job)) != digest:
             raise FileRejected("its SHA-256 does not match, so it was damaged during the upload; send it again")
-        await self._in_thread(lambda: base.unlink(missing_ok=True))
+        await self._in_thread(job, lambda: base.unlink(missing_ok=True))
 
         def report_progress(phase: str, done: int, total: int) -> None:
             job.progress = (phase, done, total)
 
         built = await transfer_worker.build(self._path(job), base, report_progress)
-        contract = await self._in_thread(Contract.parse, built.contract)
+        contract = await self._in_thread(job, Contract.parse, built.contract)
         job.report = ImportReport(built.rows, built.skipped)
         report_progress("creating", 0, 0)
         assert job.project is not None
+        self._count(job, False)  # the project counts instead
         await self._catalog.create_from_import(job.project, job.settings, contract, built.base, base, job.user)
+
+    def _count(self, job: Import, is_counted: bool) -> None:
+        """Count an import towards the quotas of its workspace, or stop counting it."""
+        upload = Upload(job.size, job.created / 1000 + EXPIRY_SECONDS) if is_counted else None
+        self._catalog.quotas.set_upload(job.settings.workspace, job.id, upload)
 
     def _expect(self, job: Import, *states: State) -> None:
         if job.state not in states:
@@ -335,10 +348,11 @@ class ImportService:
             file.truncate(offset)
             file.write(piece)
 
-    async def _in_thread(self, function: Callable[..., T], *args: Any) -> T:
+    async def _in_thread(self, job: Import, function: Callable[..., T], *args: Any) -> T:
         """Run a function on a thread. Raises Unavailable if a file cannot be read or written."""
+        threads = self._workers.reads.of(job.settings.workspace)
         try:
-            return await asyncio.get_running_loop().run_in_executor(self._workers.reads, function, *args)
+            return await asyncio.get_running_loop().run_in_executor(threads, function, *args)
         except OSError as problem:
             why = os.strerror(problem.errno or 0)
             raise Unavailable(f"the server cannot access the import's files: {why}", 30.0) from problem

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 from websockets.sync.client import connect
 
+from sharelite.config import Limits
 from sharelite.sql.transaction_lease import READING, Lease, LeaseTerms
 from tests.support.http_project import error
 from tests.support.server_thread import TIMEOUT, ServerThread, location
@@ -461,15 +462,14 @@ def test_a_rollback_over_http_interrupts_the_running_statement(server: ServerThr
     assert answer.json()["transaction"] == "gone" and "rolled back" in answer.text
 
 
-def test_transactions_over_http_are_limited_in_number(
-    server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.MAX_PER_CLIENT", 2)
-    opened = [server.http.post(f"/v1/projects/{project}/transactions", json={}) for _ in range(3)]
-    assert [answer.status_code for answer in opened] == [201, 201, 429]
-    for answer in opened[:2]:
-        server.http.delete(location(answer))
-    assert server.http.post(f"/v1/projects/{project}/transactions", json={}).status_code == 201
+def test_transactions_over_http_are_limited_in_number(tmp_path: Path) -> None:
+    with ServerThread(tmp_path / "data", limits=Limits(http_transactions_per_user=2)) as server:
+        project = server.project()
+        opened = [server.http.post(f"/v1/projects/{project}/transactions", json={}) for _ in range(3)]
+        assert [answer.status_code for answer in opened] == [201, 201, 429]
+        for answer in opened[:2]:
+            server.http.delete(location(answer))
+        assert server.http.post(f"/v1/projects/{project}/transactions", json={}).status_code == 201
 
 
 def test_a_project_that_is_deleted_ends_its_transactions(server: ServerThread) -> None:  # Q12

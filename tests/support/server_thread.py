@@ -115,7 +115,7 @@ class ServerThread:
     async def _serve(self) -> None:
         self.loop = asyncio.get_running_loop()
         async with self.app.running():
-            config = uvicorn_config(self.app, lifespan="off")
+            config = uvicorn_config(self.app, self.app.settings.limits, lifespan="off")
             self._server = HttpServer(config, self._ready.set, self.app.disconnect_clients)
             await self._server.serve(sockets=[self._listener])
 

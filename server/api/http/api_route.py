@@ -25,7 +25,7 @@ from ...service.project_access import ProjectAccess
 from ...service.sharing_access import SharingAccess
 from ...service.sql_access import SqlAccess
 from ...service.workspace_access import WorkspaceAccess
-from .backend import Backend, backend
+from .backend import MEMORY, Backend, backend
 from .error_responses import denial
 from .request_body import BinaryBody, JsonBody, query, read_json
 from .responses import json_response
@@ -122,6 +122,10 @@ class ApiRoute(Route):
         self.method = method
         self.action = action
         self.handler = handler
+        #: Not the operator's routes, nor the files of snapshots, which a viewer reads in many small requests.
+        self._takes_turns = path.startswith(PROJECT) or not (
+            action.role == "admin" or isinstance(action, ProjectAction)
+        )
         hints = get_type_hints(handler, include_extras=True)
         self.query: type[Struct] | None = hints.get("query")
         self.body: Any = hints.get("body")
@@ -143,8 +147,8 @@ class ApiRoute(Route):
     async def _serve(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive, send)
         server = backend(request)
-        if self.path.startswith(PROJECT):  # hundreds of requests for one project must not delay the others (SPEC W11)
-            await server.catalog.scheduler.wait_for_turn(scope["path_params"]["project"])
+        if self._takes_turns:
+            await server.wait_for_turn(scope["path_params"])
         identity = ANONYMOUS_IDENTITY
         try:
             signed = await server.signed_access(request) if self.action is ProjectAction.READ_SNAPSHOT else None
@@ -157,8 +161,10 @@ class ApiRoute(Route):
             elif isinstance(self.action, WorkspaceAction):
                 call = WorkspaceCall(server, request, identity)
                 call.workspace.require(self.action)
+                scope[MEMORY] = server.catalog.memory.of(call.workspace.name)
             else:
                 call = ProjectCall(server, request, signed or await server.project(request, identity, self.action))
+                scope[MEMORY] = call.project.memory
             response = await self._respond(call)
         except Forbidden as forbidden:
             raise denial(identity, forbidden) from None

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections import Counter
+from collections.abc import Mapping
 from contextlib import ExitStack
 from typing import get_args
 
@@ -12,6 +13,7 @@ from starlette.requests import Request
 
 from ...access.auth import ANONYMOUS_IDENTITY, Identity, rate_limit_key
 from ...common.errors import BadRequest, ProjectStopped, RateLimited, ShareliteError, Unauthenticated, Unavailable
+from ...common.names import DEFAULT_WORKSPACE
 from ...config import Settings
 from ...processes.budget import Reservation
 from ...service.download_access import SignedAccess
@@ -28,6 +30,8 @@ IDENTITY = "sharelite.identity"
 #: Scope keys for the client's name in limits, once it is known, and for the ExitStack that ends with the request.
 CLIENT = "sharelite.client"
 CLEANUP = "sharelite.cleanup"
+#: Scope key for the part of the memory that a request uses, once its workspace is known.
+MEMORY = "sharelite.memory"
 #: Consistency levels of reads, set by query or header.
 LEVELS: dict[str, ReadLevel] = {level: level for level in get_args(ReadLevel)}
 #: A signature in a query. Signatures contain no characters that need escaping.
@@ -59,6 +63,12 @@ class Backend:
         self.sockets.disconnect(project, problem)
         self.sql_sockets.disconnect(project, problem)
         self.services.wake()
+
+    async def wait_for_turn(self, path_params: Mapping[str, str]) -> None:
+        """Hundreds of requests for one workspace or project must not delay the others (SPEC W11)."""
+        project = path_params.get("project", "")
+        workspace = self.catalog.workspace_of(project) if project else path_params.get("workspace", DEFAULT_WORKSPACE)
+        await self.catalog.scheduler.wait_for_turn(project, workspace)
 
     async def identity(self, request: Request) -> Identity:
         """The identity behind the bearer token, or the one that another cluster node verified. Other credentials, such
@@ -116,7 +126,7 @@ class Backend:
         """An empty reservation that is released when the response has been sent."""
         client = request.scope.get(CLIENT) or rate_limit_key(request.scope.get(IDENTITY, ANONYMOUS_IDENTITY), request)
         cleanup: ExitStack = request.scope[CLEANUP]
-        return cleanup.enter_context(Reservation(self.catalog.memory, client))
+        return cleanup.enter_context(Reservation(request.scope.get(MEMORY, self.catalog.memory), client))
 
     def charge(self, request: Request, identity: Identity, requests: float) -> None:
         """Count a request of a client; an expensive one counts several times. Raises RateLimited."""

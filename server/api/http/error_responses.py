@@ -57,6 +57,7 @@ STATUS = {
     "invalid": 422,
     "over_budget": 422,
     "reference": 422,
+    "over_quota": 429,
     "rate_limited": 429,
     "header_too_large": 431,
     "internal": 500,

@@ -54,7 +54,7 @@ class LiveConnection:
         self._websocket = websocket
         self._id = project
         self._project: Project | None = None
-        #: Keeps the project open from the greeting until the connection ends.
+        #: Counts the connection and keeps the project open, from the greeting until the connection ends.
         self._stack = AsyncExitStack()
         self._room: ProjectRoom | None = None
         self._waiter: asyncio.Future[None] | None = None
@@ -199,6 +199,7 @@ class LiveConnection:
 
     async def _greet(self, access: ProjectAccess, expires: float | None) -> None:
         if self._project is None:
+            self._stack.enter_context(access.connection())
             self._project = await self._stack.enter_async_context(access.hold(ProjectAction.FOLLOW))
         project = self._project
         identity = access.identity

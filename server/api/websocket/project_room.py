@@ -119,14 +119,15 @@ class ProjectRoom:
         self._started = self._loop.time()
         shares = self.project.scheduler
         project = self.project.id
+        workspace = self.project.workspace
         connections = list(self.connections)
         _wake(connections[:CLIENTS_PER_ITERATION])
         if len(connections) <= CLIENTS_PER_ITERATION:
             self._loop.call_soon(self._finish_pass)
             return
         for start in range(CLIENTS_PER_ITERATION, len(connections), CLIENTS_PER_ITERATION):
-            shares.run(project, partial(_wake, connections[start : start + CLIENTS_PER_ITERATION]))
-        shares.run(project, partial(self._loop.call_soon, self._finish_pass))
+            shares.run(project, partial(_wake, connections[start : start + CLIENTS_PER_ITERATION]), workspace)
+        shares.run(project, partial(self._loop.call_soon, self._finish_pass), workspace)
 
     def _finish_pass(self) -> None:
         now = self._loop.time()

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from contextlib import aclosing, suppress
+from contextlib import ExitStack, aclosing, suppress
 from typing import Any, Literal, assert_never, get_args
 
 import msgspec
@@ -127,6 +127,8 @@ class SqlConnection:
         self._messages: asyncio.Queue[tuple[str | None, int]] = asyncio.Queue(MAX_QUEUED_REQUESTS)
         #: Whose limit the connection counts towards, once it is counted.
         self._client: str | None = None
+        #: Counts the connection towards the quota of its workspace.
+        self._counted = ExitStack()
         #: Set when the client has been admitted.
         self._session: SqlSession | None = None
         self._prepared: dict[int, str] = {}
@@ -145,6 +147,7 @@ class SqlConnection:
                 task.cancel()
             await asyncio.wait(tasks)
             self._memory.release()
+            self._counted.close()
             if self._session is not None:
                 await self._session.close("its connection was closed")
             if self._client is not None:
@@ -229,8 +232,9 @@ class SqlConnection:
         client = rate_limit_key(identity, self._websocket)
         self._sql_sockets.enter(client)
         self._client = client
-        self._memory.transfer(client)
         access = await ProjectAccess.find(services, identity, self._id, ProjectAction.QUERY)
+        self._counted.enter_context(access.connection())
+        self._memory.transfer(access.memory, client)
         self._session = session = SqlSession(access)
         role = session.check().role
         version, epoch = await session.open()

@@ -28,6 +28,7 @@ from ...storage.node_identity import NodeIdentity
 from ...storage.object_store import parse_address
 from ..command_failed import CommandFailed
 from ..http_server import HttpServer, uvicorn_config
+from ..limit_options import list_limits, parse_limits
 
 logger = logging.getLogger(__name__)
 SWITCH_SECONDS = 0.0005
@@ -35,7 +36,6 @@ SWITCH_SECONDS = 0.0005
 #: young objects less often, and old ones about as often.
 GC_THRESHOLDS = (10_000, 2, 1)
 MAX_FILES = 65_536
-DEFAULT_LIMITS = Limits()
 LEVELS = ("DEBUG", "INFO", "WARNING", "ERROR")
 
 
@@ -122,25 +122,22 @@ def start_service(context: click.Context, option: click.Parameter, log: Path | N
     help="Delete database files unused for this many days; they are restored from the backup on demand.",
 )
 @click.option(
-    "--open-projects",
-    default=DEFAULT_LIMITS.open_projects,
-    show_default=True,
-    type=click.IntRange(1),
-    help="Maximum number of open projects, with nine files each. Idle projects are closed first.",
+    "--limit",
+    "limits",
+    metavar="NAME=VALUE",
+    multiple=True,
+    callback=parse_limits,
+    envvar="SHARELITE_LIMITS",
+    show_envvar=True,
+    help="Change a limit or a default quota, e.g. quota_bytes=2GiB or idle_seconds=5min; repeatable.",
 )
 @click.option(
-    "--sql-processes",
-    default=DEFAULT_LIMITS.sql_processes,
-    show_default=True,
-    type=click.IntRange(2),
-    help="Maximum number of processes that run SQL from clients, with at most 640 MiB of memory each.",
-)
-@click.option(
-    "--idle-seconds",
-    default=DEFAULT_LIMITS.idle_seconds,
-    show_default=True,
-    type=click.FloatRange(0.1),
-    help="Close projects that have been idle for this many seconds.",
+    "--list-limits",
+    is_flag=True,
+    callback=list_limits,
+    is_eager=True,
+    expose_value=False,
+    help="Show all limits with their defaults, and exit.",
 )
 @click.option(
     "--log",
@@ -172,9 +169,7 @@ def serve(
     backup: str | None,
     backup_days: float,
     backup_idle_days: float | None,
-    open_projects: int,
-    sql_processes: int,
-    idle_seconds: float,
+    limits: Limits,
     form: logs.LogFormat | None,
     log_level: str,
 ) -> None:
@@ -201,7 +196,6 @@ def serve(
     cluster = None if config is None else InCluster(read_cluster_config(config), raft_port)
     if port is None:
         port = DEFAULT_PORT if cluster is None else cluster.config.me.port or DEFAULT_PORT
-    limits = Limits(open_projects=open_projects, sql_processes=sql_processes, idle_seconds=idle_seconds)
     app = create_app(
         data,
         contracts=contracts,
@@ -278,7 +272,7 @@ async def _serve(app: Sharelite, listener: socket.socket, ready: Callable[[], No
     Raises CommandFailed if a cluster node had to stop, because it cannot trust or write its files."""
     why: list[str] = []
     task = asyncio.current_task()
-    server = HttpServer(uvicorn_config(app, lifespan="off"), ready, app.disconnect_clients)
+    server = HttpServer(uvicorn_config(app, app.settings.limits, lifespan="off"), ready, app.disconnect_clients)
 
     def stop_server(reason: str) -> None:
         why.append(reason)

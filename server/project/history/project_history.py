@@ -31,7 +31,7 @@ from ...common.model import (
     ValidationError,
 )
 from ...common.names import folded
-from ...processes.budget import Reservation
+from ...processes.budget import Reservation, SharedSlots
 from ...schema.contract import Contract
 from ...schema.evolution.contract_upgrade import earlier_tables, plan
 from ...schema.evolution.renames import follow_changes
@@ -97,7 +97,7 @@ class History:
     """The history of one open project."""
 
     def __init__(
-        self, project: Project, pipeline: WritePipeline, publisher: Publisher, build_limit: asyncio.Semaphore
+        self, project: Project, pipeline: WritePipeline, publisher: Publisher, build_limit: SharedSlots
     ) -> None:
         """`build_limit`: limits how many past snapshots the node builds at the same time."""
         self._project = project
@@ -241,7 +241,7 @@ class History:
             newest = await self._project.snapshot()
             if newest.manifest.version == version:  # else another client has committed meanwhile
                 return newest
-        async with self._snapshot_lock, self._build_limit:  # waiting must not occupy a reader thread
+        async with self._snapshot_lock, self._build_limit.hold(self._project.id):  # without a reader thread
             self.require_kept(version)
             return await self._project.readers.run(self._publisher.past_snapshots.snapshot, version)
 

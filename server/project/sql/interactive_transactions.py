@@ -20,7 +20,9 @@ import apsw
 from ...common.cancellation import uncancelled
 from ...common.errors import BadRequest, DiskFull, MutationOutcomeUnknown, RateLimited, Rejected, ShareliteError
 from ...common.model import Mutation, MutationId, Outcome, PreparedChanges, Result, Sql, Statement
+from ...config import Limits
 from ...pipeline.isolated_dry_run import IsolatedDryRun
+from ...processes.budget import GUESTS, part_of
 from ...sql import sql_guard, sql_responses, statement_kind
 from ...sql.reads import OnRows, VersionGone, read_in_transaction
 from ...sql.sql_requests import Mode, SqlRequest
@@ -35,9 +37,7 @@ T = TypeVar("T")
 #: Whether the user of a transaction may still read or, with the argument True, write.
 IsAllowed = Callable[[bool], bool]
 
-#: Limits for HTTP: open transactions in total and per client, and ended ones that are remembered to report why.
-MAX_OPEN = 1000
-MAX_PER_CLIENT = 64
+#: Transactions over HTTP that have ended and are remembered, to report why.
 MAX_REMEMBERED = 200
 STOP_SECONDS = 0.05
 #: Characters in the names of the savepoints that a transaction sets before it writes.
@@ -371,27 +371,46 @@ class InteractiveTransaction:
 class InteractiveTransactions:
     """The transactions opened over HTTP, by id. Event loop's thread."""
 
-    def __init__(self) -> None:
+    def __init__(self, limits: Limits) -> None:
+        self._limits = limits
         self._open: dict[str, InteractiveTransaction] = {}
-        #: The client that each transaction counts towards, for `MAX_PER_CLIENT`.
-        self._clients: dict[str, str] = {}
+        #: The client and the workspace that each transaction counts towards, and whether the client is a guest.
+        self._clients: dict[str, tuple[str, str, bool]] = {}
         #: Ended transactions that are still remembered, to report why they ended.
         self._ended: deque[str] = deque()
 
     async def begin(
-        self, project: Project, user: str, user_name: str | None, mode: Mode, is_allowed: IsAllowed, client: str | None
+        self,
+        project: Project,
+        user: str,
+        user_name: str | None,
+        mode: Mode,
+        is_allowed: IsAllowed,
+        client: str | None,
+        is_guest: bool,
     ) -> InteractiveTransaction:
         """Begin a transaction. `client`: whose limit it counts towards; None if it belongs to a websocket on another
         node. Raises RateLimited if too many are open."""
         self._prune()
-        counted = [client for id, client in self._clients.items() if self._open[id].ended is None]
-        if client is not None and (counted.count(client) >= MAX_PER_CLIENT or len(counted) >= MAX_OPEN):
+        if client is not None and not self._has_room(client, project.workspace, is_guest):
             raise RateLimited("open transactions", 2.0)
         transaction = await InteractiveTransaction.begin(project, user, user_name, mode, is_allowed)
         self._open[transaction.id] = transaction
         if client is not None:
-            self._clients[transaction.id] = client
+            self._clients[transaction.id] = client, project.workspace, is_guest
         return transaction
+
+    def _has_room(self, client: str, workspace: str, is_guest: bool) -> bool:
+        limits = self._limits
+        counted = [owner for id, owner in self._clients.items() if self._open[id].ended is None]
+        guests = [by_guest for _, within, by_guest in counted if within == workspace]
+        share = part_of(limits.http_transactions, workspace, limits.workspace_share)
+        return (
+            len(counted) < limits.http_transactions
+            and sum(name == client for name, _, _ in counted) < limits.http_transactions_per_user
+            and len(guests) < share
+            and not (is_guest and sum(guests) >= part_of(share, GUESTS, limits.workspace_share))
+        )
 
     def get(self, id: str, project: str, user: str) -> InteractiveTransaction:
         """Find a transaction of this user. Raises LeaseExpired if there is none."""

@@ -12,9 +12,11 @@ from contextlib import suppress
 from typing import Any, Protocol
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from ...common.errors import RateLimited, Rejected, TooLarge, Unavailable
 from ...config import Limits
+from ...processes.budget import part_of
 from ...processes.worker_process import ProcessEnded, WorkerProcess
 from ...sql.reads import OnRows
 from .query_process import Function, MemoryInUse, Source, out_of_memory
@@ -35,9 +37,6 @@ SLICE_SECONDS = 1.0
 WAIT_SECONDS = 30.0
 #: Requests in one process at the same time.
 MAX_THREADS = 4
-#: Open transactions, in total and of one project.
-MAX_SESSIONS = 2000
-MAX_PROJECT_SESSIONS = 500
 
 
 class QueryRunner(Protocol):
@@ -63,6 +62,32 @@ class QueryRunner(Protocol):
 
     async def close_connections(self, data: str) -> None:
         """Close a project's connections. All of its requests must have ended."""
+
+
+class WorkspaceQueries:
+    """A `QueryRunner` whose requests count towards the share of one workspace."""
+
+    def __init__(self, queries: QueryRunner, workspace: str) -> None:
+        self._queries = queries
+        self._workspace = workspace
+
+    async def run(
+        self,
+        source: Source,
+        session: str,
+        seconds: float,
+        on_rows: OnRows | None,
+        function: Function,
+        *arguments: Any,
+    ) -> Any:
+        source = replace(source, workspace=self._workspace)
+        return await self._queries.run(source, session, seconds, on_rows, function, *arguments)
+
+    async def end(self, session: str) -> None:
+        await self._queries.end(session)
+
+    async def close_connections(self, data: str) -> None:
+        await self._queries.close_connections(data)
 
 
 class _Turn(Struct, eq=False):
@@ -111,19 +136,22 @@ class _Process:
 
 
 class QueryProcesses:
-    """The query processes of a server. The reads of one project get at most half of them."""
+    """The query processes of a server. The reads of one project get at most half of them, a workspace its share."""
 
-    def __init__(self, count: int = Limits().sql_processes) -> None:
+    def __init__(self, count: int = Limits().sql_processes, limits: Limits | None = None) -> None:
+        self._limits = limits or Limits()
         self._processes = [
             _Process(WorkerProcess(MODULE, cancel_seconds=CANCEL_SECONDS, on_stuck=self._isolate)) for _ in range(count)
         ]
         self._per_queue = max(1, count // 2)
         self._waiting: list[_Turn] = []
         self._running: Counter[tuple[str, bool]] = Counter()
-        #: Seconds that each queue has used since requests began to wait.
-        self._used: dict[tuple[str, bool], float] = {}
+        self._workspace_running: Counter[str] = Counter()
+        self._workspace_sessions: Counter[str] = Counter()
+        #: Seconds that each queue and each workspace has used since requests began to wait.
+        self._used: dict[tuple[str, bool] | str, float] = {}
         #: The process and the project of each open transaction.
-        self._sessions: dict[str, tuple[_Process, str]] = {}
+        self._sessions: dict[str, tuple[_Process, Source]] = {}
         #: Projects whose statements had a process killed. Until they are closed, they stay away from the transactions
         #: of others.
         self._isolated: set[str] = set()
@@ -203,8 +231,9 @@ class QueryProcesses:
 
     async def end(self, session: str) -> None:
         if session in self._sessions:
-            process, data = self._sessions.pop(session)
-            process.sessions -= Counter([data])
+            process, source = self._sessions.pop(session)
+            process.sessions -= Counter([source.data])
+            self._workspace_sessions -= Counter([source.workspace])
             await self._clean(process, "end", session)
 
     async def close_connections(self, data: str) -> None:
@@ -225,13 +254,11 @@ class QueryProcesses:
             self._isolated.add(source.data)
 
     def _dispatch(self) -> None:
-        """Give processes to waiting requests, first to the projects that have used them least."""
+        """Give processes to waiting requests, first to the workspaces and projects that have used them least."""
         loop = asyncio.get_running_loop()
         now = loop.time()
         starved: dict[tuple[str, bool], _Turn] = {}
-        self._waiting.sort(
-            key=lambda turn: (self._running[turn.queue], turn.was_displaced, self._used.get(turn.queue, 0.0))
-        )
+        self._waiting.sort(key=self._priority)
         for turn in self._waiting:
             if turn.granted.done():  # cancelled
                 continue
@@ -239,7 +266,7 @@ class QueryProcesses:
                 turn.granted.set_exception(Unavailable("all processes that run SQL are busy"))
             elif self._running[turn.queue] >= self._per_queue:
                 continue
-            elif (process := self._choose(turn, now)) is not None:
+            elif self._has_room(turn.source.workspace) and (process := self._choose(turn, now)) is not None:
                 self._grant(turn, process, now)
             elif not (self._running[turn.queue] or turn.was_displaced):
                 starved[turn.queue] = turn
@@ -250,6 +277,24 @@ class QueryProcesses:
             self._used.clear()
         if self._timer is None and (self._waiting or self._running):
             self._timer = loop.call_later(GROW_SECONDS, self._on_timer)
+
+    def _priority(self, turn: _Turn) -> tuple[float, ...]:
+        workspace = turn.source.workspace
+        of_workspace = self._workspace_running[workspace], turn.was_displaced, self._used.get(workspace, 0.0)
+        return *of_workspace, self._running[turn.queue], self._used.get(turn.queue, 0.0)
+
+    def _has_room(self, workspace: str) -> bool:
+        share = part_of(len(self._processes), workspace, self._limits.workspace_share)
+        return self._workspace_running[workspace] < share
+
+    def _can_begin_reading(self, source: Source) -> bool:
+        limits = self._limits
+        share = part_of(limits.read_transactions, source.workspace, limits.workspace_share)
+        return (
+            len(self._sessions) < limits.read_transactions
+            and self._workspace_sessions[source.workspace] < share
+            and sum(each.sessions[source.data] for each in self._processes) < limits.read_transactions_per_project
+        )
 
     def _on_timer(self) -> None:
         self._timer = None
@@ -271,11 +316,11 @@ class QueryProcesses:
     def _grant(self, turn: _Turn, process: _Process, now: float) -> None:
         data = turn.source.data
         if turn.session and turn.session not in self._sessions:
-            of_project = sum(each.sessions[data] for each in self._processes)
-            if not turn.source.writes and (len(self._sessions) >= MAX_SESSIONS or of_project >= MAX_PROJECT_SESSIONS):
+            if not turn.source.writes and not self._can_begin_reading(turn.source):
                 turn.granted.set_exception(RateLimited("open transactions", 2.0))
                 return
-            self._sessions[turn.session] = process, data
+            self._sessions[turn.session] = process, turn.source
+            self._workspace_sessions[turn.source.workspace] += 1
             process.sessions[data] += 1
         if not process.turns:
             process.busy_since = now
@@ -283,6 +328,7 @@ class QueryProcesses:
         if not turn.source.scratch:
             process.projects.add(data)
         self._running[turn.queue] += 1
+        self._workspace_running[turn.source.workspace] += 1
         turn.granted.set_result(process)
 
     def _displace(self, starved: list[_Turn], now: float) -> None:
@@ -292,7 +338,7 @@ class QueryProcesses:
         slow.sort(key=lambda each: (any(turn.has_parts or turn.session for turn in each.turns), -each.busy_since))
         candidates = soon_free + slow
         for waiting in starved[: len(self._processes)]:
-            if (process := next((each for each in candidates if self._suits(each, waiting)), None)) is None:
+            if (process := next((each for each in candidates if self._can_take(each, waiting)), None)) is None:
                 continue
             candidates.remove(process)
             for turn in process.turns:
@@ -300,6 +346,17 @@ class QueryProcesses:
                     turn.timeout.reschedule(now)
                     turn.timeout = None
                     turn.was_displaced = turn.is_leaving = True
+
+    def _can_take(self, process: _Process, waiting: _Turn) -> bool:
+        """A request displaces those of its own workspace, or of one that has more processes."""
+        own = waiting.source.workspace
+        running = self._workspace_running
+        workspaces = {turn.source.workspace for turn in process.turns}
+        if not self._suits(process, waiting):
+            return False
+        if not self._has_room(own):
+            return workspaces == {own}
+        return all(each == own or running[each] > running[own] for each in workspaces)
 
     def _suits(self, process: _Process, turn: _Turn) -> bool:
         if turn.session in self._sessions:
@@ -314,7 +371,9 @@ class QueryProcesses:
             if turn in process.turns:
                 process.turns.remove(turn)
                 self._running -= Counter([turn.queue])
+                self._workspace_running -= Counter([turn.source.workspace])
                 if self._waiting:
                     seconds = asyncio.get_running_loop().time() - process.busy_since
-                    self._used[turn.queue] = self._used.get(turn.queue, 0.0) + seconds
+                    for user in (turn.queue, turn.source.workspace):
+                        self._used[user] = self._used.get(user, 0.0) + seconds
                     self._dispatch()

@@ -18,6 +18,7 @@ import apsw
 from msgspec import Struct
 
 from ...common.errors import Rejected, Unavailable
+from ...common.names import DEFAULT_WORKSPACE
 from ...platforms import system
 from ...processes.worker_process import Request, serve
 from ...schema.tables.tokenizer import register_tokenizer
@@ -61,6 +62,8 @@ class Source(Struct, frozen=True):
     contract: str = ""
     #: The function makes its own database in memory, and gets no connection. `data` only names the project.
     scratch: bool = False
+    #: Whose share of the processes the request uses.
+    workspace: str = DEFAULT_WORKSPACE
 
     @property
     def writes(self) -> bool:

@@ -21,6 +21,7 @@ TRY_LATER = 1013
 CLOSE_CODES = {
     "too_large": TOO_BIG,
     "not_text": UNSUPPORTED,
+    "over_quota": TRY_LATER,
     "rate_limited": TRY_LATER,
     "unavailable": TRY_LATER,
     "restart": RESTART,

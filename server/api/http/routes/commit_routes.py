@@ -116,6 +116,8 @@ async def list_commits(call: ProjectCall, query: CommitQuery) -> Annotated[Respo
         epoch = event[2] or epoch
         digest = event[3] or digest
     async with AsyncExitStack() as stack:
+        if live:
+            stack.enter_context(call.project.connection())
         reader = await call.feed.open(after, epoch, digest, call.server.reserve_memory(request), stack)
         response: Response
         if live:

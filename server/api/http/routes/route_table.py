@@ -96,7 +96,7 @@ async def _running_backend(websocket: WebSocket) -> Backend | None:
     returned."""
     server: Backend | None = websocket.app.state.backend
     if server is not None:
-        await server.catalog.scheduler.wait_for_turn(websocket.path_params["project"])
+        await server.wait_for_turn(websocket.path_params)
         if not server.services.stopping:
             return server
     await websocket.close(TRY_LATER)

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, Any
 
 from msgspec import UNSET, Meta, Struct, UnsetType
 from msgspec.structs import asdict
 
 from ....access.auth import WorkspaceRole
+from ....catalog.quotas.workspace_quotas import Quotas
 from ....service.permissions import ServerAction, WorkspaceAction
-from ....service.workspace_access import WorkspaceAccess
+from ....service.workspace_access import WorkspaceAccess, WorkspaceUsage
 from ..api_route import WORKSPACE, RouteCall, RouteList, WorkspaceCall
-from ..request_body import PageSize
+from ..request_body import NonNegative, PageSize
 from .sharing_routes import MEMBER
 
 routes = RouteList()
@@ -36,29 +37,38 @@ class WorkspaceList(Struct):
     next: str | None
 
 
-class WorkspaceUsage(Struct):
-    projects: int
-
-
 class WorkspaceInfo(Struct):
     """`retention_days`: older history is dropped; null keeps all of it."""
 
     name: str
     retention_days: float | None
     usage: WorkspaceUsage
+    quotas: Quotas
 
     @staticmethod
     async def of(workspace: WorkspaceAccess) -> WorkspaceInfo:
-        return WorkspaceInfo(
-            workspace.name, workspace.settings().retention_days, WorkspaceUsage(await workspace.count_projects())
-        )
+        retention_days = workspace.settings().retention_days
+        return WorkspaceInfo(workspace.name, retention_days, await workspace.usage(), workspace.quotas())
+
+
+class QuotaUpdate(Struct, forbid_unknown_fields=True):
+    """Null resets a quota to the server's default."""
+
+    projects: NonNegative | UnsetType | None = UNSET
+    bytes: NonNegative | UnsetType | None = UNSET
+    open_projects: NonNegative | UnsetType | None = UNSET
+    connections: NonNegative | UnsetType | None = UNSET
 
 
 class WorkspaceUpdate(Struct, forbid_unknown_fields=True):
     retention_days: Annotated[float, Meta(gt=0, le=36_500)] | UnsetType | None = UNSET
+    quotas: QuotaUpdate | UnsetType | None = UNSET
 
     async def apply(self, workspace: WorkspaceAccess) -> None:
-        await workspace.update(**{name: value for name, value in asdict(self).items() if value is not UNSET})
+        settings: dict[str, Any] = asdict(self)
+        if (quotas := settings.pop("quotas")) is not UNSET:
+            settings |= {f"quota_{name}": quotas and getattr(quotas, name) for name in QuotaUpdate.__struct_fields__}
+        await workspace.update(**{name: value for name, value in settings.items() if value is not UNSET})
 
 
 @routes.get("/v1/workspaces", ServerAction.LIST)
@@ -71,13 +81,16 @@ async def list_workspaces(call: RouteCall, query: WorkspaceQuery) -> WorkspaceLi
 
 @routes.get(WORKSPACE, WorkspaceAction.MANAGE)
 async def get_workspace(call: WorkspaceCall) -> WorkspaceInfo:
-    """Get the settings and the usage of a workspace."""
+    """Get the settings, the usage and the quotas of a workspace."""
     return await WorkspaceInfo.of(call.workspace)
 
 
 @routes.patch(WORKSPACE, WorkspaceAction.MANAGE)
 async def update_workspace(call: WorkspaceCall, body: WorkspaceUpdate) -> WorkspaceInfo:
-    """Change the settings of a workspace."""
+    """Change the settings of a workspace.
+
+    Only the operator can change `quotas`. Null resets all of them to the server's defaults.
+    """
     await body.apply(call.workspace)
     return await get_workspace(call)
 

@@ -1,0 +1,1 @@
+"""What each workspace may use, and what it uses."""

@@ -1,0 +1,97 @@
+"""A workspace with many projects or users gets only its part of what all have in common."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from sharelite.common.errors import RateLimited, Unavailable
+from sharelite.config import Limits
+from sharelite.processes.budget import ByteBudget, SharedSlots, SharedThreads
+from sharelite.project.fairness import FairScheduler
+from sharelite.project.sql.queries import QueryProcesses
+from sharelite.project.sql.query_process import Source
+from sharelite.project.workers import Slots
+from tests.support.queries import process_id
+from tests.support.write_pipelines import new_pipeline
+
+
+def test_turns_of_the_event_loop() -> None:  # W25
+    async def scenario() -> list[int]:
+        done: list[int] = []
+        scheduler = FairScheduler()
+        for number in range(300):
+            scheduler.run(f"project {number}", partial(done.append, number), "evil")
+        await scheduler.wait_for_turn("plan", "acme")
+        return list(done)
+
+    assert len(asyncio.run(scenario())) < 10
+
+
+def test_memory() -> None:  # W25
+    memory = ByteBudget("memory", 100, 100, 0.5)
+    evil = memory.of("evil")
+    guests = memory.of("evil", is_guest=True)
+    guests.take("visitor", 25)
+    with pytest.raises(Unavailable):
+        guests.take("another visitor", 1)
+    evil.take("eve", 25)
+    with pytest.raises(Unavailable):
+        memory.of("evil").take("mallory", 1)
+    memory.of("acme").take("ada", 50)
+    with pytest.raises(Unavailable):
+        memory.of("default").take("bob", 1)
+
+
+def test_slots_for_imports_and_exports() -> None:  # W25
+    async def scenario() -> None:
+        slots = SharedSlots(2, 1, 0.5)
+        async with slots.of("evil").hold("eve"):
+            with pytest.raises(Unavailable):
+                async with slots.of("evil").hold("mallory", 0):
+                    pass
+            async with slots.of("acme").hold("ada", 0):
+                pass
+        async with slots.of("default").hold("ann"), slots.of("default").hold("bob", 0):
+            pass
+
+    asyncio.run(scenario())
+
+
+def test_threads() -> None:  # W25
+    proceed = threading.Event()
+    with ThreadPoolExecutor(2) as pool:
+        threads = SharedThreads(pool, 2, 0.5)
+        blocked = [threads.of("evil").submit(proceed.wait, 60) for _ in range(5)]
+        assert blocked.pop(2).cancel()
+        threads.of("acme").submit(proceed.set)
+        assert all(each.result() for each in blocked)
+
+
+def test_slots_for_batches() -> None:  # W25
+    slots = Slots(2, 0.5)
+    retried: list[str] = []
+    acquired = [slots.acquire(partial(retried.append, name), name) for name in ("evil", "evil", "acme", "other")]
+    assert acquired == [True, False, True, False]
+    slots.release("acme")
+    assert retried == ["other"]
+
+
+def test_query_processes_and_transactions(tmp_path: Path) -> None:  # W25
+    new_pipeline(tmp_path).close()
+    evil = [Source(f"{tmp_path}/{'./' * number}data.db", workspace="evil") for number in range(1, 5)]
+
+    async def scenario() -> None:
+        async with QueryProcesses(2, Limits(read_transactions=2)) as queries:
+            assert len(set(await asyncio.gather(*[queries.run(each, "", 60, None, process_id) for each in evil]))) == 1
+            await queries.run(evil[0], "first", 60, None, process_id)
+            with pytest.raises(RateLimited):
+                await queries.run(evil[1], "second", 60, None, process_id)
+            await queries.run(Source(f"{tmp_path}/data.db", workspace="acme"), "third", 60, None, process_id)
+
+    asyncio.run(scenario())
