@@ -86,7 +86,7 @@ export interface Status {
   version: number;
   /** Number of mutations that the server has not answered yet. */
   pending: number;
-  /** Why the store is not online: the server's error code and a readable message. */
+  /** Why the store is not online, or its mutations wait (`over_quota`): the server's error code and a readable message. */
   error?: { code: string; message: string };
   client: string;
   user?: string;

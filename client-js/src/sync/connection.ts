@@ -92,6 +92,9 @@ export class ServerConnection {
       send: (text: string) => this.send(text),
       answered: (answer: Answer) => listener.answered(answer),
       cursor: () => listener.position().cursor,
+      overQuota: (error: Status['error']) => {
+        if (this.welcomed) listener.state('online', error);
+      },
     };
     this.sender = new PushSender(outbox, wire, http, project, this.timers, this.backoff);
   }

@@ -12,6 +12,7 @@ import type { Outbox } from './outbox.js';
 /** Errors after which nothing was recorded. The same bytes are sent again a little later. */
 export const NOT_PROCESSED = new Set([
   'out_of_order',
+  'over_quota',
   'rate_limited',
   'unauthenticated',
   'unavailable',
@@ -26,12 +27,16 @@ export interface Wire {
   /** An answer outside the changefeed. */
   answered(answer: Answer): void;
   cursor(): number;
+  /** Why mutations wait until the workspace has room again; undefined once they no longer do. */
+  overQuota(error: { code: string; message: string } | undefined): void;
 }
 
 export class PushSender {
   limits: Limits = DEFAULT_LIMITS;
   /** The last mutation that was sent with POST. */
   private posted: MutationId | undefined;
+  /** The mutation that waits because the workspace is over its quota. */
+  private refused: MutationId | undefined;
 
   constructor(
     private readonly outbox: Outbox,
@@ -71,18 +76,26 @@ export class PushSender {
 
   /** Answers have arrived, so more can be sent. */
   progressed(): void {
+    if (this.refused !== undefined && !this.outbox.isWaiting(this.refused)) {
+      this.refused = undefined;
+      this.wire.overQuota(undefined);
+    }
     this.backoff.reset();
     this.flush();
   }
 
   rejected({ id, version, rejection, retryAfter }: Omit<Extract<FromServer, { type: 'rejected' }>, 'type'>): void {
-    if (NOT_PROCESSED.has(rejection.code)) this.retry(id, retryAfter);
+    if (NOT_PROCESSED.has(rejection.code)) this.retry(id, retryAfter, rejection);
     else this.answered({ kind: 'rejected', id, version, rejection });
   }
 
-  private retry(id: MutationId, retryAfter: number): void {
+  private retry(id: MutationId, retryAfter: number, why: Pick<Rejection, 'code' | 'message'> | undefined): void {
     this.outbox.retry(id);
     if (!this.timers.has(RETRY_TIMER)) this.timers.set(RETRY_TIMER, this.backoff.next(retryAfter), () => this.flush());
+    if (why?.code === 'over_quota') {
+      this.refused = id;
+      this.wire.overQuota({ code: why.code, message: why.message });
+    }
   }
 
   /** The changefeed may deliver the commit before the request is answered, or if its answer is lost. */
@@ -102,7 +115,7 @@ export class PushSender {
       if (answer === undefined) report(error);
       if (!this.outbox.isWaiting(id)) return;
       // An answer without a version says nothing about the mutation, for example if the user has lost access since.
-      if (answer?.version === undefined && answer?.code !== 'too_large') this.retry(id, 0);
+      if (answer?.version === undefined && answer?.code !== 'too_large') this.retry(id, 0, answer);
       else
         this.rejected({
           id,

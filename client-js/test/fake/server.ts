@@ -220,7 +220,8 @@ export class FakeServer {
     const code = recorded === undefined ? this.rejectionOf(push) : recorded.code;
     const { version } = recorded ?? this;
     if (code !== undefined) {
-      if (!['unavailable', 'out_of_order', 'foreign_client'].includes(code)) this.record(id, { version, code });
+      if (!['unavailable', 'over_quota', 'out_of_order', 'foreign_client'].includes(code))
+        this.record(id, { version, code });
       return { type: 'rejected', id, version, code, message: `rejected: ${code}`, errors: this.errors };
     }
     if (recorded !== undefined) return { type: this.hasCommit(id) ? 'committed' : 'no_op', id, ...recorded };

@@ -177,6 +177,20 @@ describe('the link', () => {
     expect(new Set(server.pushes.map((push) => JSON.stringify(push))).size).toBe(2);
   });
 
+  it('keeps edits while the workspace is over its quota, and says so (S10)', async () => {
+    const server = createServer();
+    const store = await connectStore(server);
+    server.rejectionOf = () => 'over_quota';
+    const { confirmed } = store.set('annotation/a1/x', 5);
+    await server.clock.advance(200);
+    await waitForIdle();
+    expect(store.status).toMatchObject({ connection: 'online', pending: 1, error: { code: 'over_quota' } });
+    server.rejectionOf = () => undefined;
+    await server.clock.advance(10_000);
+    expect(await confirmed).toMatchObject({ kind: 'committed' });
+    expect(store.status.error).toBeUndefined();
+  });
+
   it('drops a rejected mutation, but not later ones (S10)', async () => {
     const server = createServer();
     const store = await connectStore(server);
