@@ -108,7 +108,7 @@ def test_the_dialog_fits_a_phone_and_shows_failures(ada: Caller, script: str, op
     expect(editor.get_by_role("status")).to_have_text("Only an owner can share this project.")
 
 
-def test_a_browser_is_one_visitor_until_its_link_is_revoked(ada: Caller, open_window: Open) -> None:  # S21 S22
+def test_a_browser_is_one_visitor_until_its_link_is_revoked(ada: Caller, open_window: Open) -> None:  # S21, S22
     project = ada.create("acme")
     link = ada.do("POST", f"projects/{project}/links", {"role": "editor"})
     address = f"{ada.server.url}/healthz#link={link['token']}"

@@ -72,7 +72,7 @@ def test_an_import_resumes_after_the_server_was_killed(tmp_path: Path) -> None: 
         server.start()
         found = server.request("GET", f"/v1/imports/{created['id']}")[1]
         assert (found["state"], found["received"]) == ("receiving", len(content))
-        assert server.request("GET", "/v1/projects")[1] == {"projects": []}
+        assert server.request("GET", "/v1/projects")[1] == {"projects": [], "next": None}
         server.request("POST", f"/v1/imports/{created['id']}/finish", {})
         while (found := server.request("GET", f"/v1/imports/{created['id']}")[1])["state"] == "working":
             pass

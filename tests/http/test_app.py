@@ -110,7 +110,8 @@ def test_responses_do_not_reveal_whether_a_private_project_exists(secured: Serve
 
 
 def test_the_project_list_has_only_readable_projects(secured: ServerWithKeys) -> None:  # P4
-    red, _ = secured.project("team-red"), secured.project("team-blue")
+    red = secured.project("team-red")
+    secured.project("team-blue")
     token = secured.make("ada", {red: "reader"})
     found = httpx.get(f"{secured.url}/v1/projects", headers={"authorization": f"Bearer {token}"}).json()["projects"]
     assert [(each["name"], each["role"]) for each in found] == [("team-red", "reader")]

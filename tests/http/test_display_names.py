@@ -19,7 +19,8 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
 
 
 def assert_every_write_has_the_name(server: ServerThread) -> None:
-    ada, bob = Caller(server, "ada:acme:owner"), Caller(server, "bob")
+    ada = Caller(server, "ada:acme:owner")
+    bob = Caller(server, "bob")
     project = ada.create("acme")
     path = f"projects/{project}"
     fork = ada.create("acme", **{"from": {"project": project}})
