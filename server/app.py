@@ -345,9 +345,7 @@ class Sharelite(Starlette):
         worker = BackupWorker(address, data, policy)
         scheduler = BackupScheduler(catalog, worker, data, policy, node.shares_backup)
         catalog.on_missing_rows.append(scheduler.fetch_rows)
-        return Backup(
-            scheduler, RestoreService(catalog, data, worker.restore, scheduler.upload_now, scheduler.invalidate)
-        )
+        return Backup(scheduler, RestoreService(catalog, data, worker, scheduler.upload_now, scheduler.invalidate))
 
     @asynccontextmanager
     async def _single_server(self, resources: NodeResources) -> AsyncIterator[tuple[Node, Signer]]:

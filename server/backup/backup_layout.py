@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec import Struct
 
+from ..access.auth import Role
 from ..common.errors import Damaged
 from ..common.names import DEFAULT_WORKSPACE
 from ..storage.snapshots.manifest import CHUNK, Manifest
@@ -67,6 +68,14 @@ class FormerLog(Struct, frozen=True):
     start: StoredStart | None = None
 
 
+class StoredMember(Struct, frozen=True):
+    """A member of a project, for restoring it after its deletion."""
+
+    user: str
+    role: Role
+    name: str | None = None
+
+
 class BackupIndex(Struct, frozen=True):
     """The content of `project.json`.
 
@@ -92,12 +101,19 @@ class BackupIndex(Struct, frozen=True):
     workspace: str = DEFAULT_WORKSPACE
     title: str = ""
     meta: str = "{}"
+    members: tuple[StoredMember, ...] = ()
     deleted: int | None = None
     base: str | None = None
     log: tuple[LogSegment, ...] = ()
     snapshots: tuple[StoredSnapshot, ...] = ()
     former: tuple[FormerLog, ...] = ()
     start: StoredStart | None = None
+
+    @property
+    def label(self) -> str:
+        """For lists and messages: the name or the title, after the workspace unless that is the default one."""
+        own = self.name or self.title or self.id
+        return own if self.workspace == DEFAULT_WORKSPACE else f"{self.workspace}/{own}"
 
     def object_names(self) -> set[str]:
         """Names of all objects of this project that must be kept, except chunks."""

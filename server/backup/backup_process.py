@@ -12,9 +12,10 @@ from ..platforms import system
 from ..processes.worker_process import Request, serve
 from ..storage.files import Files
 from ..storage.folder_store import open_backup
+from .backup_layout import BackupIndex
 from .garbage_collection import sweep_if_due
-from .project_restorer import Restorer, fetch_rows, find_project
-from .restore_service import RestoredFiles, RestoreRequest
+from .project_restorer import RestoreResult, fetch_rows, find_project
+from .restore_service import RestoreRequest
 from .uploader import Uploader, UploadReport, UploadTask
 
 #: Parallel requests.
@@ -46,13 +47,14 @@ class BackupOperations:
     def fetch_rows(self, request: Request, project: str) -> int:
         return fetch_rows(open_backup(self._address), Files(), project, self._data / "projects" / project)
 
-    def restore(self, request: Request, restore_request: RestoreRequest) -> RestoredFiles:
-        backup = open_backup(self._address)
-        found = find_project(backup, restore_request.project)
-        restored = Restorer(backup, Files(), found).restore(
-            restore_request.point, Path(restore_request.folder), restore_request.id, restore_request.epoch
-        )
-        return RestoredFiles(found, restored)
+    def reports(self, request: Request, projects: list[str]) -> dict[str, UploadReport]:
+        return self._get_uploader().reports(projects)
+
+    def find(self, request: Request, project: str) -> BackupIndex:
+        return find_project(open_backup(self._address), project)
+
+    def restore(self, request: Request, restore_request: RestoreRequest) -> RestoreResult:
+        return restore_request.run(open_backup(self._address))
 
     def _get_uploader(self) -> Uploader:
         """Created on first use, so that an invalid address is reported to the caller."""

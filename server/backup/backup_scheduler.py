@@ -1,8 +1,8 @@
 """Schedule backups and track what the backup contains (SPEC A1). Event loop's thread.
 
 `backup_worker.py` does the work. After a start, or when this cluster node becomes the leader, the state of the backup
-is unknown, so every project is checked once; closed projects are not opened for this. The catalog is uploaded first: if
-the backup contains a different catalog, it belongs to another server, and nothing is written.
+is unknown, so every project is checked once, page by page; closed projects are not opened for this. The catalog is
+uploaded first: if the backup contains a different catalog, it belongs to another server, and nothing is written.
 """
 
 from __future__ import annotations
@@ -10,9 +10,12 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import AsyncIterator, Iterable
+from collections import OrderedDict
+from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import ExitStack, asynccontextmanager, suppress
+from itertools import chain, islice
 from pathlib import Path
+from typing import NamedTuple
 from weakref import WeakValueDictionary
 
 import apsw
@@ -21,10 +24,12 @@ from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ProjectRecord
 from ..catalog.log_follower import LogFollower, Schedule
 from ..catalog.project_folders import CATALOG_ID
+from ..catalog.project_index import SCAN_ROWS
 from ..common.errors import Damaged, ShareliteError
 from ..config import BackupPolicy
 from ..storage.snapshots.manifest import Snapshot
 from .backup_worker import BackupWorker
+from .restore_service import stored_members
 from .uploader import UploadReport, UploadTask
 
 logger = logging.getLogger(__name__)
@@ -43,6 +48,18 @@ MIN_PAUSE_SECONDS = 0.5
 SHUTDOWN_SECONDS = 5.0
 #: A manifest needs 67 bytes per chunk and is always uploaded whole, so large projects upload snapshots less often.
 SECONDS_PER_CHUNK = 0.06
+#: Projects whose last upload is remembered. Forgetting one costs a read of its index.
+REMEMBERED_UPLOADS = 4096
+#: How long a status request waits for the backup.
+STATUS_SECONDS = 5.0
+
+
+class LastUpload(NamedTuple):
+    """`record`: the catalog's record at that time. `next_snapshot`: the earliest time of the next snapshot upload."""
+
+    report: UploadReport
+    record: ProjectRecord | None
+    next_snapshot: float = 0.0
 
 
 class BackupScheduler(LogFollower):
@@ -58,11 +75,9 @@ class BackupScheduler(LogFollower):
         self._data = data
         self._policy = policy
         self.address = worker.address
-        self._reports: dict[str, UploadReport] = {}
-        #: Earliest time of the next snapshot upload, by project.
-        self._next_snapshot: dict[str, float] = {}
-        #: The catalog records that were uploaded last.
-        self._records: dict[str, ProjectRecord] = {}
+        self._uploads = OrderedDict[str, LastUpload]()
+        #: Projects whose members have changed since their last upload began.
+        self._changed_members: set[str] = set()
         self._locks = WeakValueDictionary[str, asyncio.Lock]()
         self._claim_lock = asyncio.Lock()
         #: Set while the backup is known to belong to this server, which is certain once it has accepted the catalog.
@@ -71,22 +86,24 @@ class BackupScheduler(LogFollower):
         #: Why no backup is possible now, and why individual projects cannot be backed up.
         self.problem: str | None = None
         self.problems: dict[str, str] = {}
+        catalog.on_access_change.append(self._on_access_change)
 
     def wants(self, project: str) -> bool:
         record = self._catalog.projects.get_any(project)
         if record is not None and record.state != "ready":
             return False
-        report = self._reports.get(project)
+        last = self._uploads.get(project)
         opened = self._catalog.opened(project)
-        if report is None or opened is None or record != self._records.get(project):
+        if last is None or opened is None or record != last.record or project in self._changed_members:
             return True
+        report = last.report
         is_behind = report.seq < opened.position.seq or report.start_seq < opened.history.start_seq
         return is_behind or self._has_newer_snapshot(project, report)
 
     def resume(self) -> Iterable[str]:
         """The previous leader may have uploaded more."""
         self._forget_backup()
-        return [CATALOG_ID, *super().resume()]
+        return chain([CATALOG_ID], super().resume())
 
     def affects_all(self, problem: BaseException) -> bool:
         return _is_outage(problem) or not self._owns_backup.is_set()
@@ -101,10 +118,10 @@ class BackupScheduler(LogFollower):
             if record is None and project != CATALOG_ID:
                 await self._delete(project)
                 return None
-            report = await self._upload(project)
-        if not self._has_newer_snapshot(project, report):
+            last = await self._upload(project)
+        if not self._has_newer_snapshot(project, last.report):
             return None
-        return max(MIN_PAUSE_SECONDS, self._next_snapshot.get(project, 0.0) - time.monotonic())
+        return max(MIN_PAUSE_SECONDS, last.next_snapshot - time.monotonic())
 
     async def maintain(self) -> None:
         async with asyncio.TaskGroup() as tasks:
@@ -130,9 +147,16 @@ class BackupScheduler(LogFollower):
         """Whether any backup currently fails."""
         return self.problem is not None or bool(self.problems)
 
-    def uploaded(self, project: str) -> UploadReport | None:
-        """What the backup contains of a project, as far as this server knows."""
-        return self._reports.get(project)
+    async def uploaded(self, projects: Sequence[str]) -> dict[str, UploadReport]:
+        """What the backup contains of some projects. If it cannot be read now, only recent uploads are reported."""
+        reports = {project: self._uploads[project].report for project in projects if project in self._uploads}
+        unknown = [project for project in projects if project not in reports]
+        if unknown and self.problem is None:
+            try:
+                reports |= await asyncio.wait_for(self._worker.call("reports", unknown), STATUS_SECONDS)
+            except (ShareliteError, TimeoutError) as problem:
+                logger.warning("the state of the backup cannot be read: %r", problem)
+        return reports
 
     def invalidate(self, project: str) -> None:
         """Discard what is known of a project, because its log was replaced."""
@@ -157,13 +181,21 @@ class BackupScheduler(LogFollower):
         """Delete local data except the log for projects not opened for this many days, if the backup is complete."""
         while True:
             await asyncio.sleep(max(MIN_PAUSE_SECONDS, min(IDLE_SECONDS, days * DAY_SECONDS / 10)))
-            stored = [id for id, report in self._reports.items() if report.snapshot and not self.has_work(id)]
+            await self._owns_backup.wait()
+            projects = (record.id for record in self._catalog.projects.scan() if record.state == "ready")
             try:
-                for project in await asyncio.to_thread(self._unused, stored, days):
-                    if await self._catalog.keep_only_log(project):
-                        logger.info("deleted the local rows of an unused project", extra={"project": project})
+                while page := list(islice(projects, SCAN_ROWS)):
+                    for project in await asyncio.to_thread(self._unused, page, days):
+                        await self._evict(project)
             except Exception as problem:
                 logger.warning("unused projects keep their local files: %s", problem)
+
+    async def _evict(self, project: str) -> None:
+        if self.has_work(project) or self._catalog.opened(project) is not None:
+            return
+        last = await self._upload(project)  # to be sure that the backup lacks nothing
+        if last.report.snapshot and not self.has_work(project) and await self._catalog.keep_only_log(project):
+            logger.info("deleted the local rows of an unused project", extra={"project": project})
 
     def _unused(self, projects: Iterable[str], days: float) -> list[str]:
         """Find projects by the time their folder changed. SQLite creates and removes files there whenever a database is
@@ -196,12 +228,18 @@ class BackupScheduler(LogFollower):
         return project != CATALOG_ID and self._catalog.snapshot_stores.of(project).version > report.snapshot
 
     def _forget(self, project: str) -> None:
-        for mapping in (self._reports, self._records, self._next_snapshot, self.problems):
-            mapping.pop(project, None)
+        self._uploads.pop(project, None)
+        self._changed_members.discard(project)
+        self.problems.pop(project, None)
+
+    def _on_access_change(self, project: str) -> None:
+        if self._catalog.is_leader:
+            self._changed_members.add(project)
+            self.wake(project)
 
     def _forget_backup(self) -> None:
         self._owns_backup.clear()
-        self._reports.clear()
+        self._uploads.clear()
 
     async def _claim_backup(self) -> None:
         """Upload the catalog, unless the backup has accepted it before. Raises ShareliteError."""
@@ -215,14 +253,17 @@ class BackupScheduler(LogFollower):
             self._forget(project)
             self.problem = None
 
-    async def _upload(self, project: str) -> UploadReport:
+    async def _upload(self, project: str) -> LastUpload:
         async with self._lock_of(project):
-            report = self._reports[project] = await self._upload_files(project, time.monotonic())
+            last = self._uploads[project] = await self._upload_files(project, time.monotonic())
+            self._uploads.move_to_end(project)
+            if len(self._uploads) > REMEMBERED_UPLOADS:
+                self._uploads.popitem(last=False)
             if project == CATALOG_ID:
                 self._owns_backup.set()
             self.problem = None
             self.problems.pop(project, None)
-            return report
+            return last
 
     def _lock_of(self, project: str) -> asyncio.Lock:
         return self._locks.setdefault(project, asyncio.Lock())
@@ -260,28 +301,31 @@ class BackupScheduler(LogFollower):
                 logger.error("project %s cannot be backed up: %s", project, problem)
             self.problems[project] = str(problem)
 
-    async def _upload_files(self, project: str, now: float) -> UploadReport:
+    async def _upload_files(self, project: str, now: float) -> LastUpload:
         """Upload a project. Raises ShareliteError."""
         if project == CATALOG_ID:
             folder = self._data / "catalog"
             task = UploadTask(project, str(folder), "catalog", is_shared=self._is_shared)
-            return await self._worker.upload(task)
-        record = self._records[project] = self._catalog.projects.get(project)
+            return LastUpload(await self._worker.upload(task), None)
+        self._changed_members.discard(project)
+        members = await stored_members(self._catalog, project)
+        record = self._catalog.projects.get(project)
+        next_snapshot = self._uploads[project].next_snapshot if project in self._uploads else 0.0
         snapshots = self._catalog.snapshot_stores.of(project)
         snapshot: Snapshot | None = None
         with ExitStack() as stack:
-            if now >= self._next_snapshot.get(project, 0.0):
+            if now >= next_snapshot:
                 with suppress(Damaged):  # a new snapshot will be made soon
                     snapshot = await asyncio.to_thread(snapshots.newest)
             if snapshot is not None:
                 stack.enter_context(snapshots.reading(snapshot))
-                self._next_snapshot[project] = now + snapshot.manifest.count() * SECONDS_PER_CHUNK
+                next_snapshot = now + snapshot.manifest.count() * SECONDS_PER_CHUNK
             task = UploadTask(
                 project, str(self._data / "projects" / project), record.name or "", record.contract, record.public,
                 record.created, record.by, None if snapshot is None else str(snapshots.path(snapshot)),
-                self._is_shared, record.workspace, record.title, record.meta,
+                self._is_shared, record.workspace, record.title, record.meta, members,
             )  # fmt: skip
-            return await self._worker.upload(task)
+            return LastUpload(await self._worker.upload(task), record, next_snapshot)
 
 
 def _is_outage(problem: BaseException) -> bool:

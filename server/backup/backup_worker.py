@@ -12,7 +12,9 @@ from ..common.errors import ShareliteError
 from ..config import BackupPolicy
 from ..processes.worker_process import ProcessEnded, WorkerProcess
 from ..storage.object_store import ObjectStoreError
-from .restore_service import RestoredFiles, RestoreRequest
+from .backup_layout import BackupIndex
+from .project_restorer import RestoreResult
+from .restore_service import RestoreRequest
 from .uploader import UploadReport, UploadTask
 
 
@@ -44,9 +46,14 @@ class BackupWorker:
         report: UploadReport = await self.call("upload", task)
         return report
 
-    async def restore(self, request: RestoreRequest) -> RestoredFiles:
+    async def find(self, project: str) -> BackupIndex:
+        """See `find_project`. Raises ShareliteError."""
+        index: BackupIndex = await self.call("find", project)
+        return index
+
+    async def restore(self, request: RestoreRequest) -> RestoreResult:
         """Restore a project to a folder. Raises ShareliteError."""
-        restored: RestoredFiles = await self.call("restore", request)
+        restored: RestoreResult = await self.call("restore", request)
         return restored
 
     async def close(self) -> None:

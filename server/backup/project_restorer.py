@@ -23,7 +23,7 @@ from msgspec import Struct
 
 from ..catalog.project_folders import COMPLETE_MARKER
 from ..common.errors import Damaged, NotFound, ShareliteError
-from ..common.names import is_project_id, split_project_name
+from ..common.names import folded, is_project_id, split_project_name
 from ..common.sqlite_errors import is_damage
 from ..storage.files import Files
 from ..storage.object_store import ObjectNotFound, ObjectStore, in_parallel
@@ -84,13 +84,17 @@ def no_progress(what: str | None, steps: int) -> None: ...
 
 def all_projects(backup: ObjectStore) -> list[BackupIndex]:
     """All projects in the backup, sorted by name. Lists the objects of the storage."""
-    names = [each.name for each in backup.names(PROJECTS) if each.name.endswith("/project.json")]
-    found = in_parallel(lambda name: decode(backup.get(name), BackupIndex, name), names)
-    return sorted(found, key=lambda each: (each.name, -each.at))
+    return sorted(_read_indexes(backup), key=lambda each: (each.label, -each.at))
+
+
+def _read_indexes(backup: ObjectStore) -> Iterator[BackupIndex]:
+    names = (each.name for each in backup.names(PROJECTS) if each.name.endswith("/project.json"))
+    return in_parallel(lambda name: decode(backup.get(name), BackupIndex, name), names)
 
 
 def find_project(backup: ObjectStore, project: str) -> BackupIndex:
-    """Find a project by ID or name. Among deleted projects with the same name, returns the most recent.
+    """Find a project by ID, name or `workspace/name`. Among deleted projects with the same name, returns the most
+    recent.
 
     Raises NotFound, and Unrestorable if several existing projects have this name.
     """
@@ -99,7 +103,12 @@ def find_project(backup: ObjectStore, project: str) -> BackupIndex:
             return decode(backup.get(index_key(project)), BackupIndex, project)
         except ObjectNotFound:
             pass
-    matches = [each for each in all_projects(backup) if (each.workspace, each.name) == split_project_name(project)]
+    workspace, name = split_project_name(project)
+    matches = [
+        each
+        for each in _read_indexes(backup)
+        if name and (each.workspace, folded(each.name)) == (workspace, folded(name))
+    ]
     if not matches:
         raise NotFound("project in the backup", project)
     existing = [f"{each.id} (version {each.version})" for each in matches if each.deleted is None]
@@ -118,7 +127,7 @@ def fetch_rows(backup: ObjectStore, files: Files, project: str, folder: Path) ->
     with closing(files.log(folder / "log.db", read_only=True)) as reader:
         ((epoch,),) = reader.execute(EPOCH).fetchall()
     if index.epoch != epoch or not index.snapshots:
-        raise Unrestorable(f"the backup has no snapshot of this log of project {index.name!r}")
+        raise Unrestorable(f"the backup has no snapshot of this log of project {index.label!r}")
     snapshot = index.snapshots[-1]
     temporary = folder / "data.db.part"
     try:
@@ -159,7 +168,7 @@ class Restorer:
             needed = 5 * sum(segment.size for segment in log.log) + (log.snapshots[-1].size if log.snapshots else 0)
             if (free := shutil.disk_usage(folder).free) < needed:
                 space = f"about {needed >> 20:,} MiB are needed, and {free >> 20:,} MiB are free"
-                raise Unrestorable(f"not enough disk space for project {self._index.name!r}: {space}")
+                raise Unrestorable(f"not enough disk space for project {self._index.label!r}: {space}")
             restored = self._restore_files(point, ProjectDatabases(self._files, folder, id), epoch, log.snapshots)
             for path in folder.iterdir():
                 self._files.sync_file(path)
@@ -169,7 +178,7 @@ class Restorer:
             self._files.remove_folder(folder)
             if isinstance(problem, apsw.FullError) or getattr(problem, "errno", None) in (errno.ENOSPC, errno.EDQUOT):
                 raise Unrestorable(
-                    f"project {self._index.name!r}: the disk is full, and nothing was restored"
+                    f"project {self._index.label!r}: the disk is full, and nothing was restored"
                 ) from problem
             raise
 
@@ -179,14 +188,14 @@ class Restorer:
         if (point.version is not None and point.version < start.version) or (point.at is not None and point.at < since):
             when = datetime.fromtimestamp(since / 1000, UTC).isoformat(timespec="milliseconds")
             raise Unrestorable(
-                f"project {self._index.name!r}: its earlier history was dropped; "
+                f"project {self._index.label!r}: its earlier history was dropped; "
                 f"the oldest version that can be restored is {start.version}, of {when}"
             )
 
     def _restore_files(
         self, point: RestorePoint, databases: ProjectDatabases, epoch: str, snapshots: Sequence[StoredSnapshot]
     ) -> RestoreResult:
-        name = self._index.name
+        name = self._index.label
         folder = databases.log_path.parent
         log = ProjectLog(databases.log(), databases.project, epoch, str(databases.log_path))
         try:
@@ -234,7 +243,7 @@ class Restorer:
             version = DatabaseWriter(databases.writer(), log.project, log.epoch).position.version
             advice = f"; version {version} can" if version else ""
             raise Unrestorable(
-                f"project {self._index.name!r}: {problem}: versions from {version + 1} on cannot be restored{advice}"
+                f"project {self._index.label!r}: {problem}: versions from {version + 1} on cannot be restored{advice}"
             ) from problem
 
     def _rows(self, before: bytes) -> Iterator[LogRow]:
@@ -258,7 +267,7 @@ class Restorer:
         before = max((earlier.version for earlier in self._segments if earlier.last < segment.first), default=0)
         affected = f"versions {before + 1} to {segment.version} and later ones cannot be restored"
         advice = f"; version {before} can" if before else ""
-        return Unrestorable(f"project {self._index.name!r}: {why}: {affected}{advice}")
+        return Unrestorable(f"project {self._index.label!r}: {why}: {affected}{advice}")
 
     def _restore_base(self, first: LogRecord, folder: Path) -> None:
         """Restore the files on which the log is based, before writing the record that refers to them."""
@@ -295,7 +304,7 @@ class Restorer:
                 if isinstance(problem, apsw.Error) and not is_damage(problem):
                     raise
                 logger.warning(
-                    "project %s: the snapshot of version %d: %s", self._index.name, snapshot.version, problem
+                    "project %s: the snapshot of version %d: %s", self._index.label, snapshot.version, problem
                 )
                 unreadable.append(snapshot.version)
                 for path in databases.data_path.parent.glob("data.db*"):

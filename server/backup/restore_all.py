@@ -15,11 +15,13 @@ from msgspec import Struct
 
 from ..catalog.project_folders import CATALOG_ID, RESTORE_FOLDER
 from ..common.errors import Damaged, ShareliteError
+from ..common.model import Operation
 from ..storage.files import Files
 from ..storage.object_store import ObjectNotFound, ObjectStore, in_parallel
 from .backup_layout import BackupIndex, decode, index_key
 from .project_restorer import Progress, Restorer, Unrestorable
 from .restore_point import RestorePoint
+from .restored_catalog import change_catalog, newest_access, removed_webhooks
 
 READY = "SELECT id, coalesce(name, nullif(title, ''), id) FROM project WHERE state='ready' ORDER BY 2"
 #: Projects restored in parallel, each with several requests.
@@ -38,9 +40,12 @@ class RestoreOutcome(Struct, frozen=True):
 
 
 def restore_everything(
-    backup: ObjectStore, files: Files, data: Path, at: int | None, progress: Progress
+    backup: ObjectStore, files: Files, data: Path, at: int | None, progress: Progress, old_access: bool = False
 ) -> list[RestoreOutcome]:
     """Restore to a directory without a catalog. `at` is in ms since 1970; None restores the newest version.
+
+    Members, links and `public` are the newest ones, unless `old_access` asks for those of that time. Then removed
+    webhooks return too. Projects that were never backed up are removed from the catalog.
 
     Raises Unrestorable if the directory already has a catalog.
     """
@@ -50,7 +55,8 @@ def restore_everything(
         files.remove_folder(data / folder)
     catalog = data / RESTORE_FOLDER / CATALOG_ID
     point = RestorePoint(at=at)
-    Restorer(backup, files, _read_index(backup, CATALOG_ID)).restore(point, catalog, CATALOG_ID, secrets.token_hex(16))
+    catalog_restorer = Restorer(backup, files, _read_index(backup, CATALOG_ID))
+    catalog_restorer.restore(point, catalog, CATALOG_ID, secrets.token_hex(16))
     with closing(files.data(catalog / "data.db", "read")) as reader:
         projects: Any = reader.execute(READY).fetchall()
     progress("projects", len(projects))
@@ -58,6 +64,20 @@ def restore_everything(
     for outcome in in_parallel(lambda project: _restore(backup, files, data, project, point), projects, CONCURRENCY):
         outcomes.append(outcome)
         progress(None, 1)
+    operations = [Operation("d", "project", (each.id,), {}) for each in outcomes if each.missing]
+    if at is not None and not old_access:
+        newest = data / RESTORE_FOLDER / "newest"
+        catalog_restorer.restore(RestorePoint(), newest, CATALOG_ID, secrets.token_hex(16))
+        with (
+            closing(files.data(catalog / "data.db", "read")) as then,
+            closing(files.data(newest / "data.db", "read")) as now,
+        ):
+            operations += [
+                change for each in outcomes if not each.missing for change in newest_access(then, now, each.id)
+            ]
+            operations += removed_webhooks(then, now)
+    if operations:
+        change_catalog(files, catalog, operations)
     files.make_folder(data / "projects")
     for outcome in outcomes:
         if not (outcome.missing or outcome.problem):

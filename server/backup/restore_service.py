@@ -6,25 +6,31 @@ Use on the event loop's thread.
 
 from __future__ import annotations
 
+import asyncio
 import secrets
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
 from pathlib import Path
+from typing import Protocol
 
 from msgspec import Struct
 
 from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ProjectRecord, ProjectSettings
-from ..catalog.project_folders import RESTORE_FOLDER
+from ..catalog.grant_registry import member_operation, new_member
+from ..catalog.project_folders import CATALOG_ID, RESTORE_FOLDER
 from ..common.cancellation import uncancelled
-from ..common.errors import Conflict
-from ..common.names import DEFAULT_WORKSPACE, new_project_id, split_project_name, valid_project_name
-from .backup_layout import BackupIndex
-from .project_restorer import RestoreResult
+from ..common.errors import AlreadyExists, Conflict, NotFound, ShareliteError
+from ..common.names import new_project_id, split_project_name, valid_project_name
+from ..storage.files import Files
+from ..storage.object_store import ObjectStore
+from .backup_layout import BackupIndex, StoredMember
+from .project_restorer import Progress, Restorer, RestoreResult, find_project, no_progress
 from .restore_point import RestorePoint
 
 
 class RestoreRequest(Struct, frozen=True):
-    """Restore a project, given by ID or name, to `folder`, with a new `id` and `epoch`."""
+    """Restore the project with the ID `project` to `folder`, with a new `id` and `epoch`."""
 
     project: str
     point: RestorePoint
@@ -32,16 +38,20 @@ class RestoreRequest(Struct, frozen=True):
     id: str
     epoch: str
 
-
-class RestoredFiles(Struct, frozen=True):
-    """The restored files, and what the backup says about the project."""
-
-    index: BackupIndex
-    restored: RestoreResult
+    def run(self, backup: ObjectStore, progress: Progress = no_progress) -> RestoreResult:
+        """Blocks."""
+        restorer = Restorer(backup, Files(), find_project(backup, self.project), progress)
+        return restorer.restore(self.point, Path(self.folder), self.id, self.epoch)
 
 
-#: Restores files as requested. Raises ShareliteError, and then leaves no folder.
-RestoreFunction = Callable[[RestoreRequest], Awaitable[RestoredFiles]]
+class RestoreSource(Protocol):
+    """Reads a backup. The methods raise ShareliteError."""
+
+    async def find(self, project: str) -> BackupIndex:
+        """See `find_project`."""
+
+    async def restore(self, request: RestoreRequest) -> RestoreResult:
+        """After an error, no folder is left."""
 
 
 class RestoreService:
@@ -52,13 +62,13 @@ class RestoreService:
         self,
         catalog: Catalog,
         data: Path,
-        restore_files: RestoreFunction,
+        source: RestoreSource,
         upload_now: Callable[[str], Awaitable[None]],
         on_replaced: Callable[[str], None],
     ) -> None:
         self._catalog = catalog
         self._data = data
-        self.restore_files = restore_files
+        self.source = source
         self._upload_now = upload_now
         self._on_replaced = on_replaced
         #: Projects currently being replaced.
@@ -66,22 +76,37 @@ class RestoreService:
 
     @uncancelled
     async def restore_as_new(
-        self, project: str, point: RestorePoint, name: str | None, by: str
+        self, project: str, point: RestorePoint, name: str | None, by: str, with_members: bool = False
     ) -> tuple[ProjectRecord, RestoreResult]:
-        """Restore as a new project, with the given name or its original name if that is free.
+        """Restore as a new, private project in the original's workspace, with the given name or the original one.
+        `with_members`: it gets the members that the original has now, or had when it was deleted.
 
-        `project` is looked up on this server first, then in the backup. Raises AlreadyExists, NotFound and
+        `project` is looked up on this server first, then in the backup. Raises AlreadyExists, Conflict, NotFound and
         Unrestorable.
         """
-        name = None if name is None else valid_project_name(name)
-        existing = self._catalog.projects.by_name(*split_project_name(project))
-        id = new_project_id(DEFAULT_WORKSPACE if existing is None else existing.workspace)
-        files = await self._restore_files(project if existing is None else existing.id, point, id)
-        index = files.index
-        settings = ProjectSettings(name or index.name or None, index.workspace, index.title, index.meta)
-        return await self._catalog.create_from_backup(
-            id, settings, index.contract, self._folder(id), by
-        ), files.restored
+        projects = self._catalog.projects
+        existing = projects.by_name(*split_project_name(project))
+        index = await self.source.find(project if existing is None else existing.id)
+        if index.id == CATALOG_ID:
+            raise NotFound("project in the backup", project)
+        name = (index.name or None) if name is None else valid_project_name(name)
+        if name is not None and projects.by_name(index.workspace, name) is not None:
+            raise AlreadyExists("project", name)
+        id = new_project_id(index.workspace)
+        async with self._restored_files(index.id, point, id) as restored:
+            settings = ProjectSettings(name, index.workspace, index.title, index.meta)
+            record = await self._catalog.create_from_backup(id, settings, index.contract, self._folder(id), by)
+        if with_members:
+            await self._copy_members(index, record, by)
+        return record, restored
+
+    async def _copy_members(self, original: BackupIndex, copy: ProjectRecord, by: str) -> None:
+        catalog = self._catalog
+        async with catalog.workspaces.lock(copy.workspace):
+            is_here = catalog.projects.get_any(original.id) is not None
+            found = await stored_members(catalog, original.id) if is_here else original.members
+            members = [new_member(copy, each.user, each.role, each.name, by) for each in found]
+            await catalog.write(by, *map(member_operation, members))
 
     @uncancelled
     async def restore_in_place(self, record: ProjectRecord, point: RestorePoint) -> RestoreResult:
@@ -96,17 +121,28 @@ class RestoreService:
         self._in_progress.add(record.id)
         try:
             await self._upload_now(record.id)
-            files = await self._restore_files(record.id, point, record.id)
-            await self._catalog.replace(record.id, self._folder(record.id), lambda: self._upload_now(record.id))
+            async with self._restored_files(record.id, point, record.id) as restored:
+                await self._catalog.replace(record.id, self._folder(record.id), lambda: self._upload_now(record.id))
             self._on_replaced(record.id)
-            return files.restored
+            return restored
         finally:
             self._in_progress.discard(record.id)
 
-    async def _restore_files(self, project: str, point: RestorePoint, id: str) -> RestoredFiles:
-        return await self.restore_files(
-            RestoreRequest(project, point, str(self._folder(id)), id, secrets.token_hex(16))
-        )
+    @asynccontextmanager
+    async def _restored_files(self, project: str, point: RestorePoint, id: str) -> AsyncIterator[RestoreResult]:
+        """Restore a project to the folder of `id`, which is removed if the catalog rejects it."""
+        folder = self._folder(id)
+        restored = await self.source.restore(RestoreRequest(project, point, str(folder), id, secrets.token_hex(16)))
+        try:
+            yield restored
+        except ShareliteError:  # after other errors, the next start may need the folder to complete a replacement
+            await asyncio.to_thread(Files().remove_folder, folder)
+            raise
 
     def _folder(self, id: str) -> Path:
         return self._data / RESTORE_FOLDER / id
+
+
+async def stored_members(catalog: Catalog, project: str) -> tuple[StoredMember, ...]:
+    """The current members of a project, as the backup stores them."""
+    return tuple([StoredMember(each.user, each.role, each.name) for each in await catalog.grants.members(project)])

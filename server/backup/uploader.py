@@ -8,6 +8,7 @@ next upload continues from what the backup contains.
 from __future__ import annotations
 
 import time
+from collections import OrderedDict
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from functools import partial
@@ -53,6 +54,7 @@ from .backup_layout import (
     ChunkList,
     FormerLog,
     LogSegment,
+    StoredMember,
     StoredSnapshot,
     StoredStart,
     base_key,
@@ -79,6 +81,8 @@ CONCURRENCY = 8
 #: value limits how many are remembered.
 REUPLOAD_SECONDS = 3600.0
 MAX_REMEMBERED = 200_000
+#: Indexes that are remembered after they were written.
+MAX_WRITTEN = 1_000
 
 
 class UploadTask(Struct, frozen=True):
@@ -97,6 +101,7 @@ class UploadTask(Struct, frozen=True):
     workspace: str = DEFAULT_WORKSPACE
     title: str = ""
     meta: str = "{}"
+    members: tuple[StoredMember, ...] = ()
 
 
 class UploadReport(Struct, frozen=True):
@@ -115,7 +120,7 @@ class BackupConflict(ObjectStoreError):
 
     def __init__(self, where: str, task: UploadTask, why: str) -> None:
         advice = "is this data directory an older copy, or the backup that of another server? Use another backup"
-        super().__init__(where, f"project {task.name!r} {why}", advice)
+        super().__init__(where, f"project {task.name or task.id!r} {why}", advice)
 
 
 class BackupIndexChanged(ShareliteError):
@@ -139,7 +144,7 @@ class Uploader:
         self._policy = policy
         self._chunks = ChunkStore(files, data / "chunks")
         #: Last written documents, because a store may return an outdated object.
-        self._written: dict[str, BackupIndex] = {}
+        self._written = OrderedDict[str, BackupIndex]()
         self._uploaded_at: dict[str, float] = {}
         self._reupload_seconds = min(REUPLOAD_SECONDS, policy.grace_seconds / 2)
 
@@ -166,7 +171,8 @@ class Uploader:
                 former = retained_logs(former, self._policy, root.at)
             index = replace(
                 found, name=task.name, contract=task.contract, public=task.public, created=task.created, by=task.by,
-                workspace=task.workspace, title=task.title, meta=task.meta, deleted=None, former=former,
+                workspace=task.workspace, title=task.title, meta=task.meta, members=task.members, deleted=None,
+                former=former,
             )  # fmt: skip
             write = partial(self._write, found=found, check=check)
             if start is None:
@@ -184,6 +190,17 @@ class Uploader:
         if index != written:
             write(index)
         return _report(index)
+
+    def reports(self, projects: Sequence[str]) -> dict[str, UploadReport]:
+        """What the backup contains of these projects. Those that it lacks are left out."""
+
+        def read(project: str) -> BackupIndex | None:
+            try:
+                return self._read(project)
+            except ObjectNotFound:
+                return None
+
+        return {index.id: _report(index) for index in in_parallel(read, projects) if index is not None}
 
     def delete(self, project: str) -> None:
         """Mark a project as deleted. It can still be restored for some time."""
@@ -388,11 +405,14 @@ class Uploader:
             stored = found
         if _is_ahead(stored, index) or (stored.deleted is not None and found.deleted is None):
             self._written.pop(index.id, None)
-            raise BackupIndexChanged(index.name)
+            raise BackupIndexChanged(index.label)
         check()
         index = replace(index, at=_now())
         self._backup.put(index_key(index.id), encode(index))
+        self._written.pop(index.id, None)
         self._written[index.id] = index
+        if len(self._written) > MAX_WRITTEN:
+            self._written.popitem(last=False)
         return index
 
 

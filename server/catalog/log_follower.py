@@ -11,16 +11,17 @@ import logging
 import time
 from abc import ABC, abstractmethod
 from collections import Counter, OrderedDict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from contextvars import Context
 from dataclasses import dataclass
 from functools import partial
+from itertools import islice
 from math import inf
 
 import apsw
 from msgspec import Struct
 
-from ..common.errors import ShareliteError
+from ..common.errors import ShareliteError, Unavailable
 from ..processes.budget import part_of
 from .catalog import Catalog
 
@@ -28,6 +29,9 @@ logger = logging.getLogger(__name__)
 
 #: The pause after a failed run. It doubles with each further failure.
 FIRST_BACKOFF_SECONDS = 1.0
+#: Projects that are taken from `resume` at once, and the pause after they have run.
+RESUME_PROJECTS = 64
+RESUME_PAUSE_SECONDS = 0.1
 
 
 class Schedule(Struct, frozen=True):
@@ -95,6 +99,10 @@ class LogFollower(ABC):
         #: Set while all projects wait after a failure that they share.
         self._pause: asyncio.TimerHandle | None = None
         self._shared_failures = 0
+        #: The rest of `resume`, the projects of its current page that have not run yet, and the timer of the next page.
+        self._to_resume: Iterator[str] | None = None
+        self._resumed: set[str] = set()
+        self._resume_timer: asyncio.TimerHandle | None = None
 
     # What a job defines
 
@@ -104,12 +112,14 @@ class LogFollower(ABC):
         for the next change. After an exception, it is retried with backoff."""
 
     def wants(self, project: str) -> bool:
-        """Whether a change can mean work. It is called for every batch of commits, so keep it cheap."""
+        """Whether a change can mean work. It is called for every batch of commits, so keep it cheap. If it raises
+        Unavailable, the job runs."""
         return True
 
     def resume(self) -> Iterable[str]:
-        """The projects that may have work after a start or a change of leader. They run at once."""
-        return [record.id for record in self._catalog.projects.scan() if record.state == "ready"]
+        """The projects that may have work after a start or a change of leader. They are taken a page at a time, and
+        take turns with projects that change."""
+        return (record.id for record in self._catalog.projects.scan() if record.state == "ready")
 
     def affects_all(self, problem: BaseException) -> bool:
         """Whether a failure would hit every project, so that all of them should wait."""
@@ -136,7 +146,7 @@ class LogFollower(ABC):
 
     def wake(self, project: str) -> None:
         """Note a change of a project."""
-        if self._is_active and self.wants(project):
+        if self._is_active and self._may_have_work(project):
             pending = self._pending.setdefault(project, PendingRun())
             pending.last_change = time.monotonic()
             if pending.first_change == inf:  # later changes only postpone the run, which its timer finds out
@@ -167,9 +177,9 @@ class LogFollower(ABC):
 
     @property
     def pending_count(self) -> int:
-        """The number of projects that are behind, or are waiting for their first run."""
+        """The number of projects that are behind or wait for their first run; at least 1 until `resume` has ended."""
         behind = {project for project, run in self._pending.items() if run.first_change < inf or run.failures}
-        return len(behind | self._ready | self._running.keys())
+        return max(len(behind | self._ready | self._running.keys()), int(self._to_resume is not None))
 
     @property
     def lag_seconds(self) -> float:
@@ -187,12 +197,37 @@ class LogFollower(ABC):
             task = asyncio.create_task(self.maintain())
             self._maintenance.add(task)
             task.add_done_callback(self._maintenance.discard)
-        for project in self.resume():
+        self._resume_page(from_start=True)
+
+    def _may_have_work(self, project: str) -> bool:
+        try:
+            return self.wants(project)
+        except Unavailable:  # the catalog is being reopened
+            return True
+
+    def _resume_page(self, from_start: bool = False) -> None:
+        if self._resume_timer is not None:
+            self._resume_timer.cancel()
+        try:
+            if from_start or self._to_resume is None:
+                self._to_resume = iter(self.resume())
+            page = list(islice(self._to_resume, RESUME_PROJECTS))
+        except Unavailable as problem:
+            logger.warning("%s cannot list the projects, retrying: %s", self._name, problem)
+            self._resumed.clear()
+            self._resume_timer = asyncio.get_running_loop().call_later(FIRST_BACKOFF_SECONDS, self._resume_page, True)
+            return
+        if len(page) < RESUME_PROJECTS:
+            self._to_resume = None
+        self._resumed = set(page)
+        for project in page:
             self.request_run(project)
 
     def _deactivate(self) -> None:
         self._is_active = False
-        for timer in (self._pause, *(pending.timer for pending in self._pending.values())):
+        self._to_resume = None
+        self._resumed.clear()
+        for timer in (self._pause, self._resume_timer, *(pending.timer for pending in self._pending.values())):
             if timer is not None:
                 timer.cancel()
         self._pause = None
@@ -257,12 +292,16 @@ class LogFollower(ABC):
                 self._shared_failures = 0
                 if (delay := task.result()) is not None:
                     following.requested = min(following.requested, now + delay)
-                if following.first_change < inf and not self.wants(project):  # the run has covered them
+                if following.first_change < inf and not self._may_have_work(project):  # the run has covered them
                     following.first_change = following.last_change = inf
             if following.due(self._schedule) < inf:
                 self._plan(project)
             else:
                 del self._pending[project]
+            if project in self._resumed:
+                self._resumed.remove(project)
+                if not self._resumed and self._to_resume is not None:
+                    self._resume_timer = asyncio.get_running_loop().call_later(RESUME_PAUSE_SECONDS, self._resume_page)
             self._start_ready()
 
     def _back_off(self, project: str, pending: PendingRun, failures: int, problem: BaseException) -> None:

@@ -44,6 +44,8 @@ FORMER_SUFFIX = ".former"
 COMPLETE_MARKER = "whole"
 #: Marks a project whose files were deleted except for the log.
 LOG_ONLY_MARKER = "log-only"
+#: Folders that a background search takes from `project_ids` at once.
+PAGE_FOLDERS = 100
 
 
 class FilesNotHere(Unavailable):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from ..cluster.single_node import SingleNode
@@ -16,7 +16,7 @@ from ..project.project import Project
 from ..project.workers import Workers
 from ..schema.contract import Contract
 from ..storage.disk_errors import disk_errors_explained
-from ..storage.project_databases import HISTORY_LOST_MARKER, ProjectDatabases
+from ..storage.project_databases import ProjectDatabases
 from ..storage.project_summaries import ProjectSummary
 from ..storage.snapshots.snapshot_store import FOLDER
 from ..sync.log.apply_changes import has_wrong_content
@@ -74,10 +74,9 @@ class StandaloneFolders(ProjectFolders):
     def has_unapplied(self, project: str) -> bool:
         return False
 
-    def find_lost_history(self) -> None:
-        """Look for projects whose log has lost entries before this start."""
-        markers = (self._data / "projects").glob(f"*/{HISTORY_LOST_MARKER}")
-        self._history_lost.update(marker.parent.name for marker in markers)
+    def find_lost_history(self, projects: Iterable[str]) -> None:
+        """Note those of the projects whose log has lost entries before this start."""
+        self._history_lost.update([project for project in projects if self._has_lost_history(project)])
 
     def finish_restores(self) -> None:
         """Complete or undo interrupted restores. Call it before any project is opened."""

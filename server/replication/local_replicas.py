@@ -7,13 +7,11 @@ from collections.abc import AsyncIterator
 from itertools import islice
 
 from ..catalog.catalog import Catalog
-from ..catalog.project_folders import CATALOG_ID
+from ..catalog.project_folders import CATALOG_ID, PAGE_FOLDERS
 from ..common.errors import NotFound, ShareliteError, Unavailable
 from ..project.project import Project
 from ..project.workers import Workers
 from .replica_folders import ReplicaFault, ReplicaFolders
-
-PAGE_FOLDERS = 100
 
 
 class LocalReplicas:

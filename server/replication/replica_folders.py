@@ -10,7 +10,14 @@ import msgspec
 from msgspec import Struct
 
 from ..catalog.catalog_records import CONTRACT
-from ..catalog.project_folders import CATALOG_ID, FilesNotHere, NodeResources, ProjectFolders, check_version
+from ..catalog.project_folders import (
+    CATALOG_ID,
+    RESTORE_FOLDER,
+    FilesNotHere,
+    NodeResources,
+    ProjectFolders,
+    check_version,
+)
 from ..cluster.cluster_replicator import ClusterReplicator
 from ..common.errors import Rejected
 from ..pipeline.write_pipeline import WritePipeline
@@ -145,6 +152,7 @@ class ReplicaFolders(ProjectFolders):
 
     def finish_reset(self) -> None:
         """Set the catalog's files aside if `abandon_catalog` was called. Call it first."""
+        self._files.remove_folder(self._data / RESTORE_FOLDER)  # of an interrupted restore, which is not continued
         if (self._data / REFETCH_MARKER).exists():
             self.set_aside_files(CATALOG_ID)
             self._files.unlink(self._data / "synced-index")

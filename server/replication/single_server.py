@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
+from itertools import islice
+
 from ..catalog.catalog import Catalog
-from ..catalog.project_folders import NodeResources
+from ..catalog.project_folders import PAGE_FOLDERS, NodeResources
 from ..catalog.standalone_folders import StandaloneFolders
 from ..cluster.node_links import NodeLinks
 from ..cluster.node_messages import AnswerT, NodeMessage
@@ -31,17 +34,26 @@ class SingleServer(NoReplication):
         self.catalog = Catalog(resources, self._folders, self)
         self.links = NodeLinks(b"", "", "")  # never listens or connects
         self.peer_snapshots = PeerSnapshots(self.links, resources.snapshot_stores, self.links.nodes)
+        self._search: asyncio.Task[None] | None = None
 
     async def start(self) -> None:
         """Open the catalog, and complete the restores, creations and deletions that a crash interrupted."""
         await self._workers.run_on_pipeline_thread(self._folders.finish_restores)
-        await self._workers.run_on_pipeline_thread(self._folders.find_lost_history)
+        self._search = asyncio.create_task(self._find_lost_history())
         await self.catalog.load(await self._workers.run_on_pipeline_thread(self._folders.open_catalog))
         await self.catalog.lead()
         for node in self.catalog.nodes:  # left over from a cluster that this server belonged to
             await self.catalog.drop_node(node)
 
+    async def _find_lost_history(self) -> None:
+        """Runs in the background, so that the start does not depend on the number of projects."""
+        projects = self._folders.project_ids()
+        while page := await asyncio.to_thread(list, islice(projects, PAGE_FOLDERS)):
+            await asyncio.to_thread(self._folders.find_lost_history, page)
+
     async def close(self) -> None:
+        if self._search is not None:
+            self._search.cancel()
         await self.catalog.close()
 
     async def ask_leader(self, request: NodeMessage[AnswerT], *, work_seconds: float = 0) -> AnswerT:

@@ -7,6 +7,7 @@ from msgspec.structs import asdict
 
 from ..access.auth import Identity
 from ..backup.restore_point import RestorePoint
+from ..catalog.project_index import PageRequest, ProjectSelection
 from ..common.errors import ShareliteError, Unavailable
 from ..replication.node import ClusterStatus, Node
 from .permissions import ServerAction, is_allowed, require_action
@@ -38,11 +39,12 @@ class BackedUpProject(Struct):
 
 
 class BackupStatus(BackupProgress, kw_only=True):
-    """`problem`: why backups currently fail."""
+    """`problem`: why backups currently fail. `next`: null on the last page of projects."""
 
     address: str
     problem: str | None
     projects: list[BackedUpProject]
+    next: str | None
 
 
 class RestoredProject(Struct):
@@ -72,23 +74,29 @@ class OperatorAccess:
         require_action(self._identity, action)
         return self._services.node
 
-    def backup_status(self) -> BackupStatus:
+    async def backup_status(self, request: PageRequest) -> BackupStatus:
         backup = self._backup()
         scheduler = backup.scheduler
+        page = await self._services.catalog.projects.page(ProjectSelection(everything=True), request)
+        reports = await scheduler.uploaded([record.id for record in page.records])
         projects = []
-        for record in self._services.catalog.projects.scan():
-            if record.state != "ready":
-                continue
-            position = scheduler.uploaded(record.id)
-            problem = scheduler.problems.get(record.id)
-            version, snapshot = (None, None) if position is None else (position.version, position.snapshot)
-            projects.append(BackedUpProject(record.id, record.label, version, snapshot, problem))
+        for record in page.records:
+            report = reports.get(record.id)
+            version, snapshot = (None, None) if report is None else (report.version, report.snapshot)
+            projects.append(
+                BackedUpProject(record.id, record.label, version, snapshot, scheduler.problems.get(record.id))
+            )
         lag = asdict(_progress(backup))
-        return BackupStatus(**lag, address=scheduler.address, problem=scheduler.problem, projects=projects)
+        return BackupStatus(
+            **lag, address=scheduler.address, problem=scheduler.problem, projects=projects, next=page.next
+        )
 
-    async def restore_as_new(self, project: str, point: RestorePoint, name: str | None) -> RestoredProject:
-        """`project`: id or name in the backup."""
-        record, done = await self._backup().restores.restore_as_new(project, point, name, self._identity.user)
+    async def restore_as_new(
+        self, project: str, point: RestorePoint, name: str | None, with_members: bool
+    ) -> RestoredProject:
+        """`project`: id, name or `workspace/name` in the backup."""
+        restores = self._backup().restores
+        record, done = await restores.restore_as_new(project, point, name, self._identity.user, with_members)
         return RestoredProject(record.id, record.label, done.version, replaced=False)
 
     async def restore_in_place(self, project: str, point: RestorePoint) -> RestoredProject:

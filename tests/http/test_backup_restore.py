@@ -18,6 +18,7 @@ from click.testing import CliRunner, Result
 
 from sharelite import dbapi
 from sharelite.__main__ import sharelite
+from sharelite.backup import backup_scheduler
 from sharelite.backup.backup_layout import BackupIndex, encode, index_key
 from sharelite.backup.project_restorer import Unrestorable, find_project
 from sharelite.catalog.project_lifecycle import GRACE_SECONDS
@@ -28,9 +29,10 @@ from tests.support.backup_stores import backup_index, wait_for_backup
 from tests.support.foreign_databases import database_bytes
 from tests.support.http_project import HttpProject, error
 from tests.support.import_export import import_file
-from tests.support.server_thread import TIMEOUT, LiveSocket, ServerThread
+from tests.support.server_thread import NOTES, TIMEOUT, LiveSocket, ServerThread
 from tests.support.waiting import wait_for
 
+WEBHOOKS = "/v1/workspaces/hooks/webhooks"
 FAST_BACKUP = BackupPolicy(quiet_seconds=0.05, max_lag_seconds=1.0)
 SNAPSHOTS = SnapshotPolicy(quiet_seconds=0.05, min_interval_seconds=0.0)
 
@@ -191,6 +193,81 @@ def test_restoring_as_a_new_project_does_not_change_the_backup(tmp_path: Path) -
             assert copy["version"] == 2 and projects
         assert backup_index(backup, copy["id"]) is None
         assert restore(server, project="Plan", name="Again").json()["version"] == 4
+
+
+def members(server: ServerThread, project: str) -> dict[str, str]:
+    return {each["user"]: each["role"] for each in server.http.get(f"/v1/projects/{project}/members").json()["members"]}
+
+
+def create_shared(server: ServerThread, name: str) -> str:
+    """Create a public project in the workspace acme, with the editors ann and bob."""
+    body = {"name": name, "title": "The plan", "meta": {"tag": "x"}, "public": True, "contract": NOTES}
+    project: str = server.http.post("/v1/workspaces/acme/projects", json=body).json()["id"]
+    for user in ("ann", "bob"):
+        server.http.put(f"/v1/projects/{project}/members/{user}", json={"role": "editor"}).raise_for_status()
+    return project
+
+
+def test_a_restored_copy_is_private_and_gets_members_only_on_request(server: ServerThread) -> None:  # A13
+    backup = open_backup(str(server.app.settings.backup))
+    project = create_shared(server, "Plan")
+    wait_for(lambda: (there := backup_index(backup, project)) and len(there.members) == 2)
+    server.http.delete(f"/v1/projects/{project}/members/bob").raise_for_status()
+    shared = restore(server, project="acme/Plan", name="Shared", with_members=True).json()["id"]
+    wait_for(lambda: (there := backup_index(backup, project)) and len(there.members) == 1)
+    server.http.delete(f"/v1/projects/{project}").raise_for_status()
+
+    plain = restore(server, project="acme/plan").json()["id"]
+    undeleted = restore(server, project=project, name="Undeleted", with_members=True).json()["id"]
+
+    assert [members(server, each) for each in (plain, shared, undeleted)] == [{}, {"ann": "editor"}, {"ann": "editor"}]
+    for copy in (plain, shared, undeleted):
+        info = server.http.get(f"/v1/projects/{copy}").json()
+        assert (info["workspace"], info["title"], info["meta"]) == ("acme", "The plan", {"tag": "x"})
+        assert (info["public"], copy[:2]) == (False, project[:2])
+
+
+def test_restoring_everything_does_not_bring_revoked_access_back(tmp_path: Path) -> None:  # A12
+    kept = tmp_path / "kept"
+    with ServerThread(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP) as server:
+        project, deleted = create_shared(server, "Plan"), create_shared(server, "Deleted")
+        path = f"/v1/projects/{project}"
+        link = server.http.post(f"{path}/links", json={"role": "reader"}).json()["id"]
+        webhook = server.http.post(WEBHOOKS, json={"url": "https://example.com/hook"}).json()["id"]
+        wait_for_backup(open_backup(str(kept)), deleted, 1)
+        then = time.time() + 0.002
+        wait_for(lambda: time.time() > then + 0.002)
+        server.http.delete(f"{WEBHOOKS}/{webhook}").raise_for_status()
+        server.http.put(f"{path}/members/ann", json={"role": "reader"}).raise_for_status()
+        server.http.patch(path, json={"public": False}).raise_for_status()
+        for removed in (f"{path}/members/bob", f"{path}/links/{link}", f"/v1/projects/{deleted}"):
+            server.http.delete(removed).raise_for_status()
+        wait_for(lambda: server.http.get("/readyz").json()["backup"]["waiting"] == 0)
+
+    def access_after_restore(folder: str, *options: str) -> list[object]:
+        done = run("restore", tmp_path / folder, "--backup", kept, "--at", datetime.fromtimestamp(then), *options)
+        assert done.exit_code == 0, done.output
+        with ServerThread(tmp_path / folder) as restored:
+            public = [restored.http.get(f"/v1/projects/{each}").json()["public"] for each in (project, deleted)]
+            links = len(restored.http.get(f"{path}/links").json()["links"])
+            webhooks = len(restored.http.get(WEBHOOKS).json()["webhooks"])
+            return [members(restored, project), members(restored, deleted), links, public, webhooks]
+
+    both = {"ann": "editor", "bob": "editor"}
+    assert access_after_restore("newest") == [{"ann": "reader"}, {}, 0, [False, False], 0]
+    assert access_after_restore("old", "--old-access") == [both, both, 1, [True, True], 1]
+
+
+def test_the_state_of_the_backup_is_paged(server: ServerThread, monkeypatch: pytest.MonkeyPatch) -> None:  # A2
+    monkeypatch.setattr(backup_scheduler, "REMEMBERED_UPLOADS", 0)
+    created = [server.project() for _ in range(3)]
+    for project in created:
+        wait_for_backup(open_backup(str(server.app.settings.backup)), project, 1)
+    pages = [server.http.get("/v1/backup", params={"limit": 2}).json()]
+    while pages[-1]["next"] is not None:
+        pages.append(server.http.get("/v1/backup", params={"limit": 2, "after": pages[-1]["next"]}).json())
+    versions = {each["id"]: each["version"] for page in pages for each in page["projects"]}
+    assert len(pages[0]["projects"]) == 2 and [versions[project] for project in created] == [1, 1, 1]
 
 
 def test_an_ambiguous_name_in_the_backup_is_rejected(tmp_path: Path) -> None:  # A3

@@ -64,7 +64,7 @@ def status(address: str) -> None:
     rows = []
     for each in all_projects(open_backup(address)):
         snapshot = each.snapshots[-1].version if each.snapshots else ""
-        name = f"{each.name} (deleted {_format_time(each.deleted)})" if each.deleted is not None else each.name
+        name = each.label + ("" if each.deleted is None else f" (deleted {_format_time(each.deleted)})")
         log = f"{sum(segment.size for segment in each.log) // 1024:,}"
         rows.append((name, each.version, _format_time(each.updated), snapshot, len(each.snapshots), log, each.id))
     print_table(("Name", "Version", "Last change", "Snapshot", "Snapshots", "Log KiB", "Id"), rows)
@@ -72,7 +72,9 @@ def status(address: str) -> None:
 
 @backup.command()
 @ADDRESS_ARGUMENT
-@click.option("--project", "projects", multiple=True, help="Verify only this project (id or name); repeatable.")
+@click.option(
+    "--project", "projects", multiple=True, help="Verify only this project (id, name or workspace/name); repeatable."
+)
 def verify(address: str, projects: tuple[str, ...]) -> None:
     """Test whether all projects can be restored.
 
@@ -89,7 +91,7 @@ def verify(address: str, projects: tuple[str, ...]) -> None:
             problems = verify_restore(store, each, Path(folder), progress)
             failed += bool(problems)
             for problem in problems:
-                click.echo(f"{each.name}: {problem}")
+                click.echo(f"{each.label}: {problem}")
     out = Console(stderr=True, highlight=False, soft_wrap=True)
     if failed:
         out.print(f"[bold red]{failed} of {len(indexes)}[/] projects cannot be restored exactly")

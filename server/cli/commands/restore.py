@@ -14,10 +14,11 @@ from rich.markup import escape
 
 from ...api.http.backend import Backend
 from ...app import create_app
-from ...backup.project_restorer import Progress, Restorer, find_project
+from ...backup.backup_layout import BackupIndex
+from ...backup.project_restorer import Progress, RestoreResult, find_project
 from ...backup.restore_all import RestoreOutcome, restore_everything
 from ...backup.restore_point import RestorePoint
-from ...backup.restore_service import RestoredFiles, RestoreRequest, RestoreService
+from ...backup.restore_service import RestoreRequest, RestoreService
 from ...storage.directory_lock import DirectoryLock
 from ...storage.files import Files
 from ...storage.folder_store import open_backup
@@ -46,11 +47,19 @@ class Timestamp(click.ParamType[int]):
     show_envvar=True,
     help="The backup: a folder or s3://bucket/prefix.",
 )
-@click.option("--project", help="Restore only this project (id or name).")
+@click.option("--project", help="Restore only this project (id, name or workspace/name).")
 @click.option("--version", type=click.IntRange(1), help="The version to restore. Default: the newest.")
 @click.option("--at", type=Timestamp(), help="The time to restore, e.g. '2026-12-18 09:30' (local time).")
 @click.option("--as", "name", help="The name of the restored project. Required if its own name is taken.")
 @click.option("--replace", is_flag=True, help="Replace the existing project; its id and name stay the same.")
+@click.option(
+    "--with-members", is_flag=True, help="Give a project that is restored as a new one the original's members."
+)
+@click.option(
+    "--old-access",
+    is_flag=True,
+    help="When restoring all projects with --at, also restore the members, links and public access of that time.",
+)
 @click.option(
     "--url", "--server", "url", envvar="SHARELITE_URL", help="Restore into this running server instead of DATA."
 )
@@ -65,6 +74,8 @@ def restore(
     at: int | None,
     name: str | None,
     replace: bool,
+    with_members: bool,
+    old_access: bool,
     url: str | None,
     token: str | None,
 ) -> None:
@@ -74,22 +85,36 @@ def restore(
     All data is verified: chunks and rows against their hashes, log entries against their chain of digests. If you
     replace a project, connected clients reload it and keep their unsent changes.
 
+    Revoked access does not return unless you ask for it: members, links and public access stay as they were last,
+    and a project that is restored as a new one is private.
+
     \b
     Examples:
       sharelite restore data --backup 's3://backups/sharelite?region=eu-central-1'
       sharelite restore data --backup backups --at '2026-12-18 09:30'
-      sharelite restore data --backup backups --project plan --as 'plan of yesterday' --at 2026-12-17T18:00
+      sharelite restore data --backup backups --project acme/plan --as 'plan of yesterday' --at 2026-12-17T18:00
       sharelite restore --url http://127.0.0.1:8080 --project plan --version 41 --replace
     """
     if version is not None and at is not None:
         raise click.UsageError("use either --version or --at, not both")
     if replace and name is not None:
         raise click.UsageError("a replaced project keeps its name: omit --as")
-    if project is None and (data is None or name or replace or version):
+    if project is None and (data is None or name or replace or version or with_members):
         raise click.UsageError("choose a --project, or give only DATA to restore all projects into that directory")
+    if replace and with_members:
+        raise click.UsageError("a replaced project keeps its members: omit --with-members")
+    if old_access and (project is not None or at is None):
+        raise click.UsageError("--old-access needs --at, and no --project")
     point = RestorePoint(version, at)
     if data is None:
-        body = {"project": project, "version": version, "at": at, "name": name, "replace": replace}
+        body = {
+            "project": project,
+            "version": version,
+            "at": at,
+            "name": name,
+            "replace": replace,
+            "with_members": with_members,
+        }
         with RemoteServer(url or DEFAULT_URL, token) as server, Console(stderr=True).status("restoring"):
             restored = server.request("POST", "/v1/backup/restore", body, seconds=None)
         click.echo(f"restored {restored['name']} at version {restored['version']} ({restored['id']})")
@@ -99,56 +124,55 @@ def restore(
     with progress_callback() as progress:
         if project is None:
             with DirectoryLock(data):
-                done = restore_everything(open_backup(address), Files(), data, at, progress)
-            asyncio.run(_delete_missing(data, done))
+                done = restore_everything(open_backup(address), Files(), data, at, progress, old_access)
         else:
-            done = [asyncio.run(_restore_project(data, address, project, point, name, replace, progress))]
+            done = [asyncio.run(_restore_project(data, address, project, point, name, replace, with_members, progress))]
     _print_report(data, done)
 
 
-async def _delete_missing(data: Path, outcomes: list[RestoreOutcome]) -> None:
-    """Delete the projects from the catalog that were never backed up."""
-    app = create_app(data)
-    async with app.running():
-        for each in outcomes:
-            if each.missing:
-                await app.state.backend.catalog.delete(each.id, "restore")
+class DirectSource:
+    """Reads a backup in this process, so that progress can be shown."""
+
+    def __init__(self, address: str, progress: Progress) -> None:
+        self._backup = open_backup(address)
+        self._progress = progress
+
+    async def find(self, project: str) -> BackupIndex:
+        return await asyncio.to_thread(find_project, self._backup, project)
+
+    async def restore(self, request: RestoreRequest) -> RestoreResult:
+        return await asyncio.to_thread(request.run, self._backup, self._progress)
 
 
 async def _restore_project(
-    data: Path, address: str, project: str, point: RestorePoint, name: str | None, replace: bool, progress: Progress
+    data: Path,
+    address: str,
+    project: str,
+    point: RestorePoint,
+    name: str | None,
+    replace: bool,
+    with_members: bool,
+    progress: Progress,
 ) -> RestoreOutcome:
     """Restore one project as the server would, with progress bars. A restored copy under a new id is not backed up
     here: the server does that when it runs."""
-
-    async def restore_files(request: RestoreRequest) -> RestoredFiles:
-        return await asyncio.to_thread(_restore_files, address, request, progress)
-
+    source = DirectSource(address, progress)
     app = create_app(data, backup=address if replace else None)
     async with app.running():
         backend: Backend = app.state.backend
         if backend.services.backup is not None:
             restores = backend.services.backup.restores
-            restores.restore_files = restore_files
+            restores.source = source
             record = backend.catalog.projects.resolve(project)
             done = await restores.restore_in_place(record, point)
         else:
-            restores = RestoreService(backend.catalog, data, restore_files, _skip_upload, lambda project: None)
-            record, done = await restores.restore_as_new(project, point, name, "restore")
+            restores = RestoreService(backend.catalog, data, source, _skip_upload, lambda project: None)
+            record, done = await restores.restore_as_new(project, point, name, "restore", with_members)
         return RestoreOutcome(record.id, record.label, done.version, unreadable=done.unreadable)
 
 
 async def _skip_upload(project: str) -> None:
     """No preparation: a new project replaces nothing."""
-
-
-def _restore_files(address: str, request: RestoreRequest, progress: Progress) -> RestoredFiles:
-    backup = open_backup(address)
-    project = find_project(backup, request.project)
-    done = Restorer(backup, Files(), project, progress).restore(
-        request.point, Path(request.folder), request.id, request.epoch
-    )
-    return RestoredFiles(project, done)
 
 
 def _print_report(data: Path, done: list[RestoreOutcome]) -> None:

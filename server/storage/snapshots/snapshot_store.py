@@ -14,6 +14,7 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
+from weakref import WeakValueDictionary
 
 from ...common.errors import Damaged
 from ...config import SnapshotPolicy
@@ -30,6 +31,8 @@ STAGED = ".staged"
 BASE_SNAPSHOT = ".snapshot"
 #: Size limit of the manifest cache, in bytes.
 CACHED_BYTES = 64 << 20
+#: Closed projects whose list of snapshots stays in memory.
+RECENT_PROJECTS = 4096
 
 
 class Snapshots:
@@ -345,7 +348,9 @@ class SnapshotStores:
         self.chunk_maker = chunk_maker
         self._cache = ManifestCache()
         self._lock = threading.Lock()
-        self._projects: dict[str, Snapshots] = {}
+        self._projects = WeakValueDictionary[str, Snapshots]()
+        #: Keeps the most recently used ones alive, in addition to those of open projects.
+        self._recent = OrderedDict[str, Snapshots]()
         #: Whether unreferenced chunks may exist. True at startup, because a crash may have left some.
         self.has_garbage = True
         #: Called on any thread with a project whose snapshot could not be read.
@@ -359,6 +364,10 @@ class SnapshotStores:
                 snapshots = self._projects[project] = Snapshots(
                     self._files, self._data / "projects" / project, self._cache, partial(self._report_damage, project)
                 )
+            self._recent[project] = snapshots
+            self._recent.move_to_end(project)
+            if len(self._recent) > RECENT_PROJECTS:
+                self._recent.popitem(last=False)
             return snapshots
 
     def _report_damage(self, project: str) -> None:
@@ -369,14 +378,15 @@ class SnapshotStores:
         """Remove the store of a deleted project."""
         with self._lock:
             self._projects.pop(project, None)
+            self._recent.pop(project, None)
             self.has_garbage = True
 
     def retire_old(self, policy: SnapshotPolicy, everywhere: bool, named: Callable[[str], Collection[int]]) -> None:
-        """Retire old snapshots of all projects, or only of those used since the server started. `named` returns the
+        """Retire old snapshots of all projects, or only of those used recently. `named` returns the
         named versions of a project, whose snapshots are kept."""
         with self._lock:
             known = dict(self._projects)
-        projects = self._files.folders(self._data / "projects") if everywhere else list(known)
+        projects = self._files.iterate_folders(self._data / "projects") if everywhere else list(known)
         for project in projects:
             with system.using(folder := self._data / "projects" / project):
                 snapshots = known.get(project) or Snapshots(self._files, folder, self._cache)
@@ -395,8 +405,8 @@ class SnapshotStores:
         return removed
 
     def _referenced(self) -> Iterator[bytes]:
-        for project in self._files.folders(self._data / "projects"):
-            with system.using(self._data / "projects" / project):
-                yield from self.of(project).all_chunks()
+        for project in self._files.iterate_folders(self._data / "projects"):
+            with system.using(folder := self._data / "projects" / project):
+                yield from Snapshots(self._files, folder, self._cache).all_chunks()
         for snapshot in self._cache.held():
             yield from (snapshot.manifest.chunk(index) for index in range(snapshot.manifest.count()))

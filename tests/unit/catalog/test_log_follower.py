@@ -123,6 +123,20 @@ def test_a_job_runs_only_on_the_leader_and_catches_up_when_elected(tmp_path: Pat
     run(tmp_path, scenario)
 
 
+def test_a_job_resumes_page_by_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(log_follower, "RESUME_PROJECTS", 2)
+
+    async def scenario(catalog: Catalog) -> None:
+        projects = [await create(catalog, name) for name in "abcde"]
+        job = Recorder(catalog, {})
+        async with running(job):
+            assert sum(map(job.has_work, projects)) == 2
+            await until(lambda: job.pending_count == 0)
+        assert job.cursors.keys() == set(projects)
+
+    run(tmp_path, scenario)
+
+
 def test_projects_take_turns(tmp_path: Path) -> None:
     async def scenario(catalog: Catalog) -> None:
         busy = await create(catalog, "busy", commits=2)
