@@ -23,6 +23,7 @@ from rich.table import Table
 from . import (
     browser,
     calls,
+    catalog,
     cluster,
     demo,
     device,
@@ -55,7 +56,7 @@ from .figure import HEADINGS, Bench, Figure
 SECTIONS = {
     "Commits": (sequential, throughput, calls, fairness),
     "Changefeed and connections": (fanout, idle, tokens),
-    "Projects": (opening, projects),
+    "Projects": (opening, projects, catalog),
     "SQL": (sql, sql_http),
     "Python driver": (driver,),
     "Search": (search,),
