@@ -111,8 +111,9 @@ class BackupPolicy(Struct, frozen=True):
     quiet_seconds: float = 3.0
     #: If commits never pause, back it up when a change has waited this long.
     max_lag_seconds: float = 60.0
-    #: Delete older snapshots, deleted projects and replaced logs after this many days.
-    days: float = 30.0
+    #: Delete older snapshots, deleted projects and replaced logs after this many days. Two garbage collections follow,
+    #: so that deleted data is gone after 30 days.
+    days: float = 27.0
     max_snapshots: int = 200
     #: After this many days without use, keep only the log of a backed-up project on this server. None: keep everything.
     idle_days: float | None = None

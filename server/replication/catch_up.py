@@ -99,6 +99,8 @@ class CatchUp:
                     overdue and self._cluster.delivered > self._cluster.synced_index
                 ):
                     await self.trim()
+                elif overdue and status.trimmed < self._cluster.synced_index:  # synced by a shutdown
+                    self._trim_journal(self._cluster.synced_index)
             except (ShareliteError, OSError) as problem:
                 logger.warning("the journal was not trimmed, retrying later: %s", problem)
 
@@ -119,9 +121,12 @@ class CatchUp:
                 upto = min(upto, first - 1)
         if upto > self._cluster.synced_index:
             self.record_synced(upto)
-            self._cluster.port.trim(upto, msgpack.packb({"node": self._links.me}))
+            self._trim_journal(upto)
         self._trimmed_at = asyncio.get_running_loop().time()
         return upto
+
+    def _trim_journal(self, upto: int) -> None:
+        self._cluster.port.trim(upto, msgpack.packb({"node": self._links.me}))
 
     def record_synced(self, upto: int) -> None:
         """Record that all files contain everything up to this index, durably."""

@@ -194,7 +194,19 @@ class Journal:
         self._configs = [config for config in self._configs if config[0] > upto]
         self._buffer_record(FrameKind.SNAPSHOT, upto, term, self._packed_snapshot())
         self.sync()
-        self._delete_old_segments()
+        self._delete_old_segments(self._sizes.keep)
+
+    def expire(self) -> None:
+        """Delete the trimmed entries from before the previous call, however few they are, so that an idle cluster does
+        not keep the data of deleted projects."""
+        self.sync()
+        self._delete_old_segments(0)
+        if self._segments.all[-1].opening < self.last:
+            try:
+                self._segments.start_segment(self._opening_records(FrameKind.OPENING))
+            except JournalFailed as problem:
+                self._failure = problem
+                raise
 
     def install(self, snapshot: JournalSnapshot) -> None:
         """Replace the whole log with a leader's snapshot, durably. After a crash, either the old or the new log is
@@ -280,10 +292,10 @@ class Journal:
         self.base = index
         self.base_term = term
 
-    def _delete_old_segments(self) -> None:
+    def _delete_old_segments(self, keep: int) -> None:
         """Delete segments whose entries are all trimmed, except for the newest `keep` bytes."""
         segments = self._segments.all
-        retain_from = self._segments.position - self._sizes.keep
+        retain_from = self._segments.position - keep
         count = 0
         while count + 1 < len(segments):
             successor = segments[count + 1]

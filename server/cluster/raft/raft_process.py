@@ -46,6 +46,9 @@ IO_BYTES = 256 << 10
 #: leadership.
 PING_SECONDS = 0.5
 UNRESPONSIVE_SECONDS = 2.0
+#: Seconds between calls of `Journal.expire`. The first comes sooner, for nodes that are restarted every day.
+EXPIRY_SECONDS = 86_400.0
+FIRST_EXPIRY_SECONDS = 3600.0
 #: Exit status after a reported failure.
 EXIT_FAILURE = 70
 
@@ -85,6 +88,7 @@ class RaftProcess:
         self._deferred = b""
         self._pinged_at: float | None = None
         self._next_ping = 0.0
+        self._next_expiry = pysyncobj_engine.now() + FIRST_EXPIRY_SECONDS
         self._timeout = 2 * setup.timing.election
         self._poll_mask = 0
         sock.setblocking(False)
@@ -107,6 +111,9 @@ class RaftProcess:
             self._finish_changes()
             self._finish_transfers()
             self._watch_owner()
+            if (now := pysyncobj_engine.now()) >= self._next_expiry:
+                self._next_expiry = now + EXPIRY_SECONDS
+                self.node.journal.expire()
 
     def close(self) -> None:
         self._transport.close()

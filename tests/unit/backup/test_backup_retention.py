@@ -96,7 +96,7 @@ def test_a_long_log_has_few_segments() -> None:  # A1
 
 def test_older_snapshots_are_thinned_out() -> None:  # A8
     snapshots = [StoredSnapshot(f"i{age}", 0, 0, NOW - age * HOUR // 4, 0, "") for age in reversed(range(4 * 24 * 40))]
-    gone = {snapshot.name for snapshot in expired_snapshots(snapshots, BackupPolicy(), NOW)}
+    gone = {snapshot.name for snapshot in expired_snapshots(snapshots, BackupPolicy(days=30), NOW)}
     left = [snapshot for snapshot in snapshots if snapshot.name not in gone]
     ages = [(NOW - snapshot.at) / DAY for snapshot in left]
     assert (len([a for a in ages if a > 1]), max(ages) <= 30) == (29, True) and 24 <= len(left) - 29 <= 30

@@ -22,6 +22,7 @@ from sharelite.cluster.raft.journal import (
 from sharelite.cluster.raft.journal_disk import SystemDisk
 from sharelite.common.errors import Damaged
 from sharelite.platforms import unix
+from tests.support.markers import files_with
 from tests.support.memory_disk import MemoryDisk
 
 ME = JournalIdentity("cluster", "a", 1)
@@ -192,6 +193,22 @@ def test_a_trim_deletes_segments_and_keeps_the_members() -> None:
     assert again.base <= 80 < again.last == 102
 
 
+def test_trimmed_entries_leave_the_files_of_an_idle_journal(tmp_path: Path) -> None:  # L18
+    journal = Journal(SystemDisk(), tmp_path, ME, JournalSizes(), CONFIG, b"abc")
+    add(journal, 1, b"zq7marker")
+    journal.commit = journal.last
+    journal.expire()
+    journal.expire()
+    assert files_with("zq7marker", tmp_path), "it is not trimmed yet"
+    journal.trim(journal.last, b"")
+    journal.expire()
+    journal.close()
+    assert not files_with("zq7marker", tmp_path)
+    again = Journal(SystemDisk(), tmp_path, ME, JournalSizes(), CONFIG, b"abc")
+    assert (again.base, again.last, again.last_term) == (2, 2, 1)
+    again.close()
+
+
 def test_a_segment_started_after_a_truncation_continues_from_it() -> None:
     disk = MemoryDisk()
     journal = filled_journal(disk, 100)
@@ -228,7 +245,10 @@ def test_an_installed_snapshot_replaces_everything_or_nothing() -> None:
         return
 
 
-@given(st.lists(st.sampled_from(["add", "sync", "cut", "trim", "kill", "vote", "config"]), max_size=60), st.integers())
+@given(
+    st.lists(st.sampled_from(["add", "sync", "cut", "trim", "expire", "kill", "vote", "config"]), max_size=60),
+    st.integers(),
+)
 def test_random_operations_match_the_model(steps: list[str], seed: int) -> None:  # K1
     rng = random.Random(seed)
     disk = MemoryDisk()
@@ -243,6 +263,8 @@ def test_random_operations_match_the_model(steps: list[str], seed: int) -> None:
             journal.sync()
             journal.setRaftCommitIndex(rng.randint(journal.commit, journal.last))
             journal.trim(rng.randint(journal.snapshot.index, journal.commit), b"m")
+        elif step == "expire":
+            journal.expire()
         elif step == "vote":
             journal.set_vote(journal.term + 1, "b.1")
         elif step == "sync":
