@@ -53,7 +53,8 @@ class ProjectOptions(NamedTuple):
 
     def request(self, default: str = DEFAULT_WORKSPACE) -> tuple[str, dict[str, Any]]:
         """The workspace, or `default` if none was given, and the members of the request that describe the project."""
-        workspace, name = self.workspace or default, None
+        workspace = self.workspace or default
+        name = None
         if self.name is not None:
             workspace, name = split_project_name(self.name, workspace)
         if self.workspace not in (None, workspace):

@@ -63,7 +63,8 @@ def address(server: ServerThread, project: str, token: str) -> str:
 
 
 def test_a_project_is_found_by_its_id_or_by_workspace_and_name(acme: str) -> None:  # D10
-    ours, theirs = create(f"{acme}/Plan & co"), create("Plan & co", "--workspace", f"{acme}-2")
+    ours = create(f"{acme}/Plan & co")
+    theirs = create("Plan & co", "--workspace", f"{acme}-2")
     assert shown(f"{acme}/plan & CO", "id") == shown(ours, "id") == (ours,)
     assert shown(f"{acme}-2/Plan & co", "id") == (theirs,)
     assert "no project 'Plan & co' in the workspace 'default'" in error_of("projects", "show", "Plan & co")
@@ -202,6 +203,17 @@ def test_a_workspace_is_listed_configured_and_deleted(acme: str) -> None:
     assert "and its 1 project?" in declined.output and shown(plan, "id") == (plan,)
     output_of("workspaces", "delete", acme, "--yes")
     assert "does not exist" in error_of("projects", "show", plan)
+
+
+def test_quotas_are_set_shown_and_reset(acme: str) -> None:
+    create(f"{acme}/a")
+    output_of("workspaces", "set", acme, "--quota", "projects=1", "--quota", "bytes=2GiB")
+    rows = {row[0]: row[1:] for row in map(str.split, output_of("workspaces", "show", acme).splitlines())}
+    assert rows["projects"] == ["1", "1"] and rows["bytes"][1] == "2,147,483,648"
+    assert "quota" in error_of("projects", "create", f"{acme}/b")
+    output_of("workspaces", "set", acme, "--quota", "projects=default")
+    create(f"{acme}/b")
+    assert json.loads(output_of("workspaces", "show", acme, "--json"))["quotas"]["bytes"] == 2 << 30
 
 
 def test_names_in_ha_statements_are_in_the_workspace_of_the_connection(server: ServerThread, acme: str) -> None:  # D11

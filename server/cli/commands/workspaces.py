@@ -10,6 +10,7 @@ from typing import Any
 import click
 import httpx
 
+from ..limit_options import SIZES
 from ..remote_server import (
     RETRIES,
     RETRY_SECONDS,
@@ -23,7 +24,7 @@ from ..remote_server import (
 from ..text_table import print_table
 
 QUOTAS = ("projects", "bytes", "open_projects", "connections")
-UNITS = {"": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40}
+UNITS = {"": 1, **SIZES}
 
 
 @click.group()
@@ -70,7 +71,7 @@ def show(server: RemoteServer, workspace: str, as_json: bool) -> None:
         return
     rows = []
     for name, used in found["usage"].items():
-        quota = found.get("quotas", {}).get(name)
+        quota = found["quotas"][name]
         rows.append((name, f"{used:,}", "unlimited" if quota is None else f"{quota:,}"))
     print_table(("Resource", "Used", "Quota"), rows)
     days = found["retention_days"]
