@@ -141,9 +141,11 @@ def test_the_console_creates_changes_and_deletes_a_project(
         assert (version, copy.execute("SELECT id FROM note").fetchall()) == ("2", [("n",)])
     expect(button(page.get_by_label("Snapshots"), "Version 2")).to_be_visible()
 
-    button(page, "Change access").click()
-    page.get_by_label("Anyone who knows its ID can read it").check()
-    submit(page)
+    button(page, "Share").click()
+    public = page.get_by_role("dialog").get_by_role("checkbox")
+    public.click()
+    expect(public).to_be_checked()
+    page.keyboard.press("Escape")
     assert server.request("GET", "/v1/projects/name:Harbour")[1]["public"]
     button(page, "Edit").click()
     page.get_by_label("Title", exact=True).fill("Harbour / Bridge")

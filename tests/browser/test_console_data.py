@@ -446,7 +446,12 @@ def test_pages_are_accessible_and_fit(
     violations = serious_violations(page, "form")
     page.keyboard.press("Escape")
     routes = {f"projects/{library.id}/{name}": content for name, content in PAGES.items()}
-    for route, content in {**routes, "": ".projects", "server": ".badge"}.items():
+    for route, content in {
+        **routes,
+        "": ".projects",
+        "server": ".badge",
+        "workspaces/default/settings": ".usage",
+    }.items():
         page.goto(f"{library.server.url}/#/{route}")
         page.locator(content).first.wait_for()
         violations += serious_violations(page, route)
@@ -457,7 +462,8 @@ def test_pages_are_accessible_and_fit(
 def test_the_routes_of_the_console_respect_access(library: Project) -> None:
     http = library.server.http
     path = f"/v1/projects/{library.id}"
-    olga, anonymous = http.get("/v1/me").json(), httpx.get(f"{library.server.url}/v1/me").json()
+    olga = http.get("/v1/me").json()
+    anonymous = httpx.get(f"{library.server.url}/v1/me").json()
     assert (olga["user"], olga["admin"], olga["can_create"]) == ("olga", True, True)
     assert (anonymous["user"], anonymous["admin"], anonymous["can_create"]) == (None, False, False)
     references = [{"columns": ["author"], "table": "author", "target": ["id"]}]

@@ -6,6 +6,7 @@ import { ServerPage } from '../server/ServerPage';
 import { IconButton } from '../ui/Icon';
 import { Toast } from '../ui/messages';
 import { WorkspaceSidebar } from '../workspaces/WorkspaceList';
+import { WorkspacePage } from '../workspaces/WorkspacePage';
 import { statusOf, useUser } from './api';
 import { route } from './route';
 import { SignIn } from './SignIn';
@@ -13,7 +14,7 @@ import { language, theme, token } from './state';
 import { t } from './text';
 
 export function App() {
-  const [page, id] = route.use().path;
+  const [page, id, section] = route.use().path;
   const isChinese = language.use() === 'zh';
   const isDark = theme.use() === 'dark';
   useLayoutEffect(() => {
@@ -63,7 +64,7 @@ export function App() {
       ) : page === 'server' ? (
         <ServerPage />
       ) : (
-        <Workspace name={page === 'workspaces' && id ? encodeURIComponent(id) : undefined} />
+        <Workspace name={page === 'workspaces' && id ? encodeURIComponent(id) : undefined} section={section} />
       )}
       <Toast />
     </div>
@@ -71,12 +72,16 @@ export function App() {
 }
 
 /** Without a name, it shows the projects of all workspaces. */
-function Workspace({ name }: { name: string | undefined }) {
+function Workspace({ name, section }: { name: string | undefined; section: string | undefined }) {
   return (
     <div className="split">
       <WorkspaceSidebar current={name} />
       <main key={name}>
-        <ProjectList workspace={name} />
+        {name !== undefined && section === 'settings' ? (
+          <WorkspacePage name={name} />
+        ) : (
+          <ProjectList workspace={name} />
+        )}
       </main>
     </div>
   );

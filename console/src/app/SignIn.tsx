@@ -1,10 +1,12 @@
+import { linkUrl, readLink } from 'sharelite';
 import { uploads } from '../projects/Imports';
 import { DialogButton, Form } from '../ui/Dialog';
 import { Icon } from '../ui/Icon';
 import { Empty, ErrorMessage } from '../ui/messages';
 import { queries, request, statusOf, useUser } from './api';
+import { href, replaceRoute } from './route';
 import { token } from './state';
-import { t } from './text';
+import { t, userLabel } from './text';
 
 function changeToken(next: string): void {
   if (next === token.get()) return;
@@ -13,9 +15,17 @@ function changeToken(next: string): void {
   token.set(next);
 }
 
+/** Opens the project of a link from the share dialog, and takes its token out of the address. */
+export function followLink(): void {
+  const link = readLink();
+  if (link === undefined) return;
+  changeToken(link.token);
+  replaceRoute(`projects/${link.project}`);
+}
+
 export function SignIn() {
   const { data } = useUser();
-  const user = data?.name ?? data?.user;
+  const user = data?.user ? userLabel(data.user, data.name) : undefined;
   return (
     <DialogButton
       className="plain"
@@ -58,8 +68,17 @@ function TokenForm() {
 
 /** Why a page cannot be loaded, or the form for the token that it needs. */
 export function PageError({ error }: { error: Error | null }) {
+  const link = readLink(linkUrl(token.get()));
+  if (link && statusOf(error) === 403)
+    return (
+      <Empty icon="user" title={t('Your link opens one project only')}>
+        <a className="button" href={href(`projects/${link.project}`)}>
+          {t('Open')}
+        </a>
+      </Empty>
+    );
   return statusOf(error) === 401 ? (
-    <Empty icon="user" title={t('This server requires a token')}>
+    <Empty icon="user" title={t(link ? 'This link was revoked or has expired' : 'This server requires a token')}>
       <TokenForm />
     </Empty>
   ) : (

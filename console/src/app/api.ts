@@ -1,7 +1,7 @@
 /** Requests to the server. /openapi.json describes the responses. */
 import { keepPreviousData, QueryClient, useInfiniteQuery, useQuery } from '@tanstack/react-query';
 import { useState } from 'react';
-import type { ValidationError, Value } from 'sharelite';
+import { createProjects, type Project, type Role, type ValidationError, type Value } from 'sharelite';
 import { decodeValue, encodeValue, NDJSON, readSqlLines, Real } from 'sharelite/tables';
 import { token } from './state';
 import { t } from './text';
@@ -18,7 +18,6 @@ export const queries = new QueryClient({
   defaultOptions: { queries: { retry: false, networkMode: 'always' }, mutations: { networkMode: 'always' } },
 });
 
-type Role = 'reader' | 'editor' | 'owner';
 export type WorkspaceRole = Role | 'member';
 
 export interface User {
@@ -30,26 +29,7 @@ export interface User {
   can_create: boolean;
 }
 
-export interface ProjectInfo {
-  id: string;
-  workspace: string;
-  title: string;
-  name: string | null;
-  meta: Record<string, unknown>;
-  contract: string | null;
-  public: boolean;
-  created: number;
-  /** Null for a user who has only a link, or reads a public project. */
-  by: string | null;
-  role: Role;
-  connections: number;
-  users: string[];
-  problem: string | null;
-  version: number | null;
-  size: number | null;
-  updated: number | null;
-  outdated: boolean;
-}
+export type ProjectInfo = Project & { role: Role };
 
 export const titleOf = ({ title }: { title: string }): string => title || t('Untitled');
 
@@ -162,6 +142,8 @@ export const useUser = () => usePolled<User>('v1/me');
 
 /** Options for the functions of the client. */
 export const clientOptions = (project: string) => ({ url: SERVER, project, token: token.get() || undefined });
+
+export const projectsClient = () => createProjects({ url: SERVER, token: token.get() || undefined });
 
 export interface Statement {
   sql: string;

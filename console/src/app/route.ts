@@ -20,9 +20,13 @@ export function href(path: string, parameters: Parameters = {}): string {
   return `#/${path}${entries.length > 0 ? `?${new URLSearchParams(entries)}` : ''}`;
 }
 
-/** Changes parameters of the current route without a new entry in the browser's history. */
+/** Changes the route without a new entry in the browser's history. */
+export function replaceRoute(path: string, parameters?: Parameters): void {
+  history.replaceState(null, '', href(path, parameters));
+  route.set(parse());
+}
+
 export function setQuery(parameters: Parameters): void {
   const { path, query } = parse();
-  history.replaceState(null, '', href(path.join('/'), { ...query, ...parameters }));
-  route.set(parse());
+  replaceRoute(path.join('/'), { ...query, ...parameters });
 }

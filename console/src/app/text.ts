@@ -29,6 +29,12 @@ export function errorText({ message, code, errors = [] }: ErrorLike): string {
     : `${translated}\n${english}`;
 }
 
+/** The id of a link's visitor is a hash; its beginning tells visitors apart. */
+export function userLabel(user: string, name?: string | null): string {
+  const visitor = /^visitor:(.{4})/.exec(user)?.[1];
+  return name ?? (visitor === undefined ? user : t('Visitor {id}', { id: visitor }));
+}
+
 export const formatList = (items: string[]): string => items.join(language.get() === 'zh' ? '，' : ', ');
 
 export function formatBytes(count: number): string {

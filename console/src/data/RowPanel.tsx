@@ -6,7 +6,7 @@ import { useField } from 'sharelite/forms/react';
 import { DraftProvider, StoreProvider, useDraft, useRow } from 'sharelite/react';
 import { listPath, pointerOf, quoted, type Branch, type Leaf, type PartialStore, type Table } from 'sharelite/tables';
 import { runSql } from '../app/api';
-import { fieldError, t } from '../app/text';
+import { fieldError, t, userLabel } from '../app/text';
 import { RowHistory } from '../history/changes';
 import { useProject } from '../project/context';
 import { Switcher } from '../ui/controls';
@@ -174,7 +174,7 @@ function DraftField({
       {conflict && (
         <p className="notice warning row spread" role="status">
           {t('{user} has changed this to “{value}”.', {
-            user: conflict.by ?? t('Another user'),
+            user: conflict.by ? userLabel(conflict.by, conflict.byName) : t('Another user'),
             value: binary ? '…' : toText(conflict.theirs, leaf),
           })}
           <button

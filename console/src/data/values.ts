@@ -56,3 +56,9 @@ export function parseJson(text: string): Tree {
     throw new Error(t('This is not valid JSON: {reason}', { reason: (error as Error).message }));
   }
 }
+
+export function parseObject(text: string): Record<string, unknown> {
+  const value = parseJson(text);
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw new Error(t('Enter a JSON object.'));
+  return value as Record<string, unknown>;
+}

@@ -1,14 +1,14 @@
 import { useInfiniteQuery, useQuery } from '@tanstack/react-query';
 import { useEffect, useState } from 'react';
 import type { MergeOptions, NamedVersion, RollbackResult } from 'sharelite';
-import { download, json, queries, titleOf, usePolled, useProjects, useUser, type ProjectInfo } from '../app/api';
+import { download, json, projectsClient, queries, request, titleOf, usePolled, useProjects, useUser } from '../app/api';
 import { href, route, setQuery } from '../app/route';
 import { formatList, t } from '../app/text';
 import { liveKey, useProject } from '../project/context';
 import { openProject } from '../projects/ProjectList';
 import { readTitleAndName, TitleAndName, WorkspaceField } from '../projects/projectFields';
 import { ActionButton, More, SearchBox } from '../ui/controls';
-import { DialogButton, Form, type ReadField } from '../ui/Dialog';
+import { ConfirmForm, DialogButton, Form, type ReadField } from '../ui/Dialog';
 import { Icon } from '../ui/Icon';
 import { ErrorMessage, Loading } from '../ui/messages';
 import { CommitLine, CommitSummary, Diff, PAGED } from './changes';
@@ -22,11 +22,17 @@ export function HistoryPage() {
     ...PAGED,
     gcTime: 0,
   });
+  const start = useQuery({
+    queryKey: ['first version', project.id],
+    queryFn: () => json<{ first_version: number }>('GET', `v1/projects/${project.id}/history?limit=1`),
+    gcTime: 0,
+  });
   const named = usePolled<{ versions: NamedVersion[] }>(`v1/projects/${project.id}/versions`);
   const names = named.data?.versions ?? [];
   const commits = list.data?.pages.flatMap(({ items }) => items) ?? [];
   const version = Number(query.version);
-  const newest = commits[0]?.version;
+  const oldest = start.data?.first_version ?? 1;
+  const newest = commits[0]?.version ?? (list.data && start.data?.first_version);
   // The selection must not move with new commits while the user reads or restores it.
   useEffect(() => {
     if (!version && newest) setQuery({ version: newest });
@@ -56,7 +62,7 @@ export function HistoryPage() {
             </select>
           )}
         </div>
-        <ErrorMessage error={named.error} />
+        <ErrorMessage error={named.error ?? start.error} />
         <ol>
           {commits.map((commit) => (
             <li key={commit.version}>
@@ -78,14 +84,26 @@ export function HistoryPage() {
               </a>
             </li>
           ))}
+          {/* The commit of the oldest version is dropped too, because it holds earlier values. */}
+          {list.data && !list.hasNextPage && oldest > 1 && commits.at(-1)?.version !== oldest && (
+            <li>
+              <a href={href(`projects/${project.id}/history`, { version: oldest })} aria-current={oldest === version}>
+                <span className="row spread">
+                  {t('Oldest version')}
+                  <code className="soft">v{oldest}</code>
+                </span>
+              </a>
+            </li>
+          )}
         </ol>
         <More query={list} />
       </div>
-      {version > 0 && (
+      {version > 0 && !start.isPending && (
         <Version
           key={version}
           version={version}
           from={Number(query.from) || version - 1}
+          oldest={oldest}
           newest={newest}
           names={names.filter((name) => name.version === version)}
         />
@@ -97,11 +115,14 @@ export function HistoryPage() {
 function Version({
   version,
   from,
+  oldest,
   newest,
   names,
 }: {
   version: number;
   from: number;
+  /** Greater than 1 if history was dropped. */
+  oldest: number;
   newest: number | undefined;
   names: NamedVersion[];
 }) {
@@ -152,6 +173,26 @@ function Version({
             <Rollback version={version} />
           </DialogButton>
         )}
+        {project.role === 'owner' && version > oldest && (
+          <DialogButton
+            className="danger"
+            label={t('Drop earlier history')}
+            title={t('Drop the history before version {n}?', { n: version })}
+          >
+            <ConfirmForm
+              action={t('Drop history')}
+              confirmation={titleOf(project)}
+              onSubmit={() => request('DELETE', `v1/projects/${project.id}/history?before=${version}`)}
+              onSuccess={() => setQuery({ from: undefined })}
+            >
+              <p>
+                {t(
+                  'This erases all earlier versions, even if they have a name. The current rows stay. It cannot be undone.',
+                )}
+              </p>
+            </ConfirmForm>
+          </DialogButton>
+        )}
       </div>
       <form
         className="row compare"
@@ -162,11 +203,27 @@ function Version({
       >
         <label className="check soft">
           {t('Changes since version')}
-          <input key={from} name="from" type="number" required min={1} max={newest} defaultValue={from || undefined} />
+          <input
+            key={from}
+            name="from"
+            type="number"
+            required
+            min={oldest}
+            max={newest}
+            defaultValue={from >= oldest ? from : undefined}
+          />
         </label>
         <button>{t('Compare')}</button>
       </form>
-      {from > 0 ? <Diff from={from} to={version} /> : <p className="soft">{t('This is the first version.')}</p>}
+      {from >= oldest ? (
+        <Diff from={from} to={version} />
+      ) : (
+        <p className="soft">
+          {oldest > 1
+            ? t('The history before version {n} was dropped.', { n: oldest })
+            : t('This is the first version.')}
+        </p>
+      )}
     </div>
   );
 }
@@ -174,10 +231,7 @@ function Version({
 function Fork({ version }: { version: number }) {
   const { project } = useProject();
   const create = (field: ReadField) =>
-    json<ProjectInfo>('POST', `v1/workspaces/${field('workspace')}/projects`, {
-      ...readTitleAndName(field),
-      from: { project: project.id, version },
-    });
+    projectsClient().fork(project.id, { ...readTitleAndName(field), workspace: field('workspace'), version });
   return (
     <Form action={t('Fork')} onSubmit={create} onSuccess={({ id }) => openProject(id)}>
       <p>

@@ -3,8 +3,8 @@ import { useInfiniteQuery, useMutation, useQuery } from '@tanstack/react-query';
 import { useMemo } from 'react';
 import type { Commit, Key, RowDifference, Value } from 'sharelite';
 import { rowPath, showLeaf, tableSince, type Table } from 'sharelite/tables';
-import { json, titleOf, type ProjectInfo } from '../app/api';
-import { formatList, formatTime, t } from '../app/text';
+import { projectsClient, titleOf } from '../app/api';
+import { formatList, formatTime, t, userLabel } from '../app/text';
 import { ValueText } from '../data/Cell';
 import { useEditableStore, useLoadedRows } from '../data/editing';
 import { equalTo, hasPath, rowsHref } from '../data/rows';
@@ -19,11 +19,11 @@ export const PAGED = {
 };
 const TONES = { inserted: 'good', updated: 'warning', deleted: 'bad' };
 
-export function CommitLine({ commit: { by, at, version } }: { commit: Commit }) {
+export function CommitLine({ commit: { by, byName, at, version } }: { commit: Commit }) {
   return (
     <span className="row commit-line">
-      <Avatar user={by} />
-      <b>{by}</b>
+      <Avatar user={by} name={byName} />
+      <b title={by}>{userLabel(by, byName)}</b>
       <small className="soft grow">{formatTime(at)}</small>
       <code className="soft">v{version}</code>
     </span>
@@ -58,7 +58,7 @@ function MergeSource({ project, version }: { project: string; version: number })
   // The other project may be deleted, or hidden from this user.
   const { data } = useQuery({
     queryKey: ['merge source', project],
-    queryFn: () => json<ProjectInfo>('GET', `v1/projects/${project}`),
+    queryFn: () => projectsClient().get(project),
     staleTime: Infinity,
   });
   const name = data ? titleOf(data) : t('another project');
@@ -177,7 +177,9 @@ function Properties({
               <td>{row.change !== 'inserted' && <del>{show(column, row.old[column])}</del>}</td>
               <td>{row.change !== 'deleted' && <ins>{show(column, row.new[column])}</ins>}</td>
               {authors && (
-                <td className="soft">{authors[column] && `${authors[column].by} · v${authors[column].version}`}</td>
+                <td className="soft">
+                  {authors[column] && `${userLabel(authors[column].by)} · v${authors[column].version}`}
+                </td>
               )}
             </tr>
           ))}

@@ -19,6 +19,7 @@ import { Breadcrumb } from '../workspaces/WorkspaceList';
 import { DEFAULT_WORKSPACE } from '../workspaces/workspaces';
 import { ProjectContext, useLiveQueries, usePartialStore, useSchema } from './context';
 import { SettingsPage } from './SettingsPage';
+import { ShareButton } from './ShareButton';
 
 const SECTIONS = [
   { name: 'data', label: 'Data', icon: 'table', Page: DataPage },
@@ -103,13 +104,16 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
               </a>
             )}
           </span>
-          <Avatars users={project.users} />
-          {partial && (
-            <StoreProvider store={partial.store}>
-              <SyncStatus className="sync soft" language={clientLanguage} />
-              <UndoButtons partial={partial} />
-            </StoreProvider>
-          )}
+          <div className="row tools">
+            <Avatars users={project.users} />
+            {partial && (
+              <StoreProvider store={partial.store}>
+                <SyncStatus className="sync soft" language={clientLanguage} />
+                <UndoButtons partial={partial} />
+              </StoreProvider>
+            )}
+            {project.role === 'owner' && <ShareButton project={id} />}
+          </div>
         </header>
         <ErrorMessage error={error ?? (project.problem ? { message: project.problem } : (schemaError ?? storeError))} />
         {store && (
@@ -136,7 +140,7 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
 function Rights({ project }: { project: ProjectInfo }) {
   const { role, edits = [] } = useStatus();
   return (
-    <span className="badge">
+    <span className={project.role === 'owner' ? 'badge wide-only' : 'badge'}>
       {role === 'reader' && edits.length > 0 ? t('can edit {parts}', { parts: edits.join(', ') }) : t(project.role)}
     </span>
   );

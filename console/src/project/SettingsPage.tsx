@@ -1,11 +1,11 @@
 import { useState } from 'react';
-import { download, request, titleOf, usePolled, useUser, type ProjectInfo } from '../app/api';
-import { href } from '../app/route';
-import { formatBytes, formatTime, t } from '../app/text';
-import { parseJson } from '../data/values';
+import { download, projectsClient, titleOf, usePolled, useUser, type ProjectInfo } from '../app/api';
+import { href, route } from '../app/route';
+import { formatBytes, formatList, formatTime, t, userLabel } from '../app/text';
+import { parseObject } from '../data/values';
 import { readTitleAndName, TitleAndName } from '../projects/projectFields';
 import { ActionButton } from '../ui/controls';
-import { ConfirmForm, DialogButton, Field, Form, PublicField, type ReadField } from '../ui/Dialog';
+import { ConfirmForm, DialogButton, Field, Form, type ReadField } from '../ui/Dialog';
 import { Icon } from '../ui/Icon';
 import { ErrorMessage } from '../ui/messages';
 import { canCreateIn, useWorkspaceLabel } from '../workspaces/workspaces';
@@ -21,7 +21,6 @@ const EXPORTS = {
 export function SettingsPage({ project }: { project: ProjectInfo }) {
   const isOwner = project.role === 'owner';
   const label = useWorkspaceLabel();
-  const update = (change: object) => request('PATCH', `v1/projects/${project.id}`, change);
   return (
     <div className="page">
       <section className="card padded">
@@ -30,13 +29,6 @@ export function SettingsPage({ project }: { project: ProjectInfo }) {
           {isOwner && (
             <DialogButton label={t('Edit')} title={t('Edit project')}>
               <EditProject project={project} />
-            </DialogButton>
-          )}
-          {isOwner && (
-            <DialogButton title={t('Change access')}>
-              <Form action={t('Save')} onSubmit={(field) => update({ public: field('public') !== '' })}>
-                <PublicField value={project.public} />
-              </Form>
             </DialogButton>
           )}
         </div>
@@ -72,7 +64,7 @@ export function SettingsPage({ project }: { project: ProjectInfo }) {
           <dd>{project.size !== null && formatBytes(project.size)}</dd>
           <dt>{t('Online')}</dt>
           <dd>
-            {project.users.join(', ')}{' '}
+            {formatList(project.users.map((user) => userLabel(user)))}{' '}
             <span className="badge">{t('{n} connection|{n} connections', { n: project.connections })}</span>
           </dd>
           {metaText(project) && (
@@ -160,10 +152,10 @@ function EditProject({ project }: { project: ProjectInfo }) {
     const { title, name } = readTitleAndName(field);
     // Only what the user has changed is sent: an application may have changed the rest in the meantime. The title goes
     // with a new name, because a project without a title shows its name.
-    return request('PATCH', `v1/projects/${project.id}`, {
+    return projectsClient().update(project.id, {
       ...(title !== before.title && { title }),
       ...(name !== before.name && { title, name }),
-      ...(field('meta') !== metaText(before) && { meta: parseJson(field('meta') || '{}') }),
+      ...(field('meta') !== metaText(before) && { meta: parseObject(field('meta') || '{}') }),
     });
   };
   return (
@@ -186,13 +178,13 @@ function EditProject({ project }: { project: ProjectInfo }) {
 }
 
 function DeleteProject({ project }: { project: ProjectInfo }) {
+  const remove = async () => {
+    await projectsClient().remove(project.id);
+    // Not in `onSuccess`: the form is gone if the page has noticed the deletion before the answer arrives.
+    if (route.get().path[1] === project.id) location.assign('#/');
+  };
   return (
-    <ConfirmForm
-      action={t('Delete')}
-      confirmation={titleOf(project)}
-      onSubmit={() => request('DELETE', `v1/projects/${project.id}`)}
-      onSuccess={() => location.assign('#/')}
-    >
+    <ConfirmForm action={t('Delete')} confirmation={titleOf(project)} onSubmit={remove}>
       <p>{t('This deletes the project with its whole history and disconnects its users. It cannot be undone.')}</p>
     </ConfirmForm>
   );

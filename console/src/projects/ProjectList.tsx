@@ -1,14 +1,14 @@
 import { useState } from 'react';
-import { json, statusOf, titleOf, useContracts, useProjects, useUser, type ProjectInfo } from '../app/api';
+import { projectsClient, statusOf, titleOf, useContracts, useProjects, useUser, type ProjectInfo } from '../app/api';
 import { href, route, setQuery } from '../app/route';
 import { PageError } from '../app/SignIn';
 import { formatBytes, formatDate, formatTime, t } from '../app/text';
-import { parseJson } from '../data/values';
+import { parseObject } from '../data/values';
 import { Avatars, MoreButton, SearchBox } from '../ui/controls';
-import { DialogButton, Form, PublicField, type ReadField } from '../ui/Dialog';
+import { DialogButton, Form, type ReadField } from '../ui/Dialog';
 import { Icon } from '../ui/Icon';
 import { Empty, ErrorMessage, Loading } from '../ui/messages';
-import { canCreateIn, DEFAULT_WORKSPACE, useWorkspaceLabel, useWorkspaces } from '../workspaces/workspaces';
+import { canCreateIn, DEFAULT_WORKSPACE, roleIn, useWorkspaceLabel, useWorkspaces } from '../workspaces/workspaces';
 import { ImportButton, Imports } from './Imports';
 import { readTitleAndName, TitleAndName, WorkspaceField } from './projectFields';
 
@@ -24,7 +24,7 @@ export function ProjectList({ workspace }: { workspace: string | undefined }) {
   const user = useUser().data;
   const { isSimple, isLoading } = useWorkspaces();
   const label = useWorkspaceLabel();
-  if (statusOf(error) === 401) return <PageError error={error} />;
+  if ([401, 403].includes(statusOf(error) ?? 0)) return <PageError error={error} />;
   if (isLoading) return <Loading />;
   const canCreate = workspace === undefined ? user?.can_create : canCreateIn(user, workspace);
   const heading = workspace === undefined ? t(isSimple ? 'Projects' : 'All projects') : label(workspace);
@@ -36,6 +36,12 @@ export function ProjectList({ workspace }: { workspace: string | undefined }) {
           <h1>{heading}</h1>
           {projects && <p className="soft">{summary(projects, loadMore !== undefined)}</p>}
         </div>
+        {workspace !== undefined && roleIn(user, workspace) === 'owner' && (
+          <a className="button" href={href(`workspaces/${workspace}/settings`)} title={t('Settings')}>
+            <Icon name="settings" />
+            <span className="wide-only">{t('Settings')}</span>
+          </a>
+        )}
         <SearchBox label={t('Search by title')} value={q} onChange={(text) => setQuery({ q: text })} />
         {canCreate && <ImportButton workspace={workspace} />}
         {canCreate && (
@@ -173,9 +179,14 @@ function NewProject({ workspace }: { workspace: string | undefined }) {
   // `none`, `own`, or `=` and the name of a contract.
   const [choice, setChoice] = useState('none');
   const create = (field: ReadField) => {
-    const contract = choice === 'own' ? parseJson(field('document')) : choice === 'none' ? undefined : choice.slice(1);
-    const body = { ...readTitleAndName(field), public: field('public') !== '', contract };
-    return json<ProjectInfo>('POST', `v1/workspaces/${workspace ?? field('workspace')}/projects`, body);
+    const contract =
+      choice === 'own' ? parseObject(field('document')) : choice === 'none' ? undefined : choice.slice(1);
+    return projectsClient().create({
+      ...readTitleAndName(field),
+      workspace: workspace ?? field('workspace'),
+      public: field('public') !== '',
+      contract,
+    });
   };
   return (
     <Form action={t('Create')} onSubmit={create} onSuccess={({ id }) => openProject(id)}>
@@ -205,7 +216,10 @@ function NewProject({ workspace }: { workspace: string | undefined }) {
           />
         </label>
       )}
-      <PublicField />
+      <label className="check">
+        <input type="checkbox" name="public" />
+        {t('Anyone who knows its ID can read it')}
+      </label>
       <ErrorMessage error={error} />
     </Form>
   );

@@ -31,7 +31,7 @@ export function Dialog({
   return createPortal(
     <dialog
       ref={ref}
-      className={className}
+      className={`dialog ${className ?? ''}`}
       aria-label={title}
       onClose={(event) => event.target === ref.current && onClose()}
     >
@@ -157,14 +157,5 @@ export function Field({
         {hint}
       </small>
     </div>
-  );
-}
-
-export function PublicField({ value }: { value?: boolean }) {
-  return (
-    <label className="check">
-      <input type="checkbox" name="public" defaultChecked={value} />
-      {t('Anyone who knows its ID can read it')}
-    </label>
   );
 }

@@ -1,6 +1,6 @@
 import { useMutation, type UseInfiniteQueryResult } from '@tanstack/react-query';
 import { useEffect, useEffectEvent, useState, type ComponentProps } from 'react';
-import { t, type Message } from '../app/text';
+import { t, userLabel, type Message } from '../app/text';
 import { ErrorMessage, Loading, notifyError } from './messages';
 
 /** A button that is busy while its action runs, and reports a failure. */
@@ -83,17 +83,18 @@ export function SearchBox({
   );
 }
 
-export function Avatar({ user }: { user: string }) {
+export function Avatar({ user, name }: { user: string; name?: string }) {
+  const label = userLabel(user, name);
   const hue = [...user].reduce((sum, letter) => (sum * 31 + letter.codePointAt(0)!) % 360, 7);
   return (
     <span
       className="avatar"
       role="img"
-      aria-label={user}
-      title={user}
+      aria-label={label}
+      title={label}
       style={{ background: `oklch(0.48 0.12 ${hue})` }}
     >
-      {[...user][0]?.toUpperCase()}
+      {[...label][0]?.toUpperCase()}
     </span>
   );
 }
