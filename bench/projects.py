@@ -52,7 +52,7 @@ def many(bench: Bench) -> list[Figure]:
         Figure(f"{many}: extra memory", "MiB", (after_a_list / 1024,), at_most=100),
         Figure(f"{many}: extra memory after using {USED:,} of them", "MiB", (used / 1024,), at_most=100),
         Figure(f"{many}: server startup", "s", (start_seconds,)),
-        Figure(f"{many}: list all projects", "ms", (1000 * list_seconds,)),
+        Figure(f"{many}: list the first page", "ms", (1000 * list_seconds,)),
         Figure(f"create projects, {PARALLEL} in parallel", "projects/s", (bench.projects / create_seconds,)),
     ]
 
