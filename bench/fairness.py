@@ -1,4 +1,4 @@
-"""Latency of writes to a quiet project, with and without 300 writers on another project, over HTTP and websockets."""
+"""Latency of writes to a quiet project, with and without 300 writers on another project, or a hostile workspace."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from tests.support.server_process import RunningServer
 
 from . import common
 from .figure import Bench, Figure
+from .hostile_workspace import create_project, do_the_worst, token_for, write_keys
 from .raw import BlockingWebSocket, connect, new_client, post, push
 from .throughput import Writer
 
@@ -25,42 +26,56 @@ WRITERS = 300
 WARM_SECONDS = 2.0
 #: Seconds between two writes to the quiet project.
 PAUSE = 0.02
+#: Gets the port and a project or workspace. It starts the load, and returns the tasks that keep it up.
+Load = Callable[[int, str], Coroutine[Any, Any, list[asyncio.Task[None]]]]
 
 
 def measure(bench: Bench) -> list[Figure]:
-    loads: dict[str, Callable[..., Coroutine[Any, Any, None]]] = {"HTTP": over_http, "websockets": over_websockets}
+    loads: dict[str, Load] = {"HTTP": over_http, "websockets": over_websockets}
     figures = []
     for name, load in loads.items():
         ratios = tuple(latency_ratio(bench, load) for _ in range(bench.runs))
         title = f"commit latency with {WRITERS} writers on another project ({name})"
         figures.append(Figure(title, "x baseline", ratios, at_most=5))
-    return figures
+    ratios = tuple(ratio_next_to_workspace(bench) for _ in range(bench.runs))
+    return [*figures, Figure("commit latency while another workspace does its worst", "x baseline", ratios, at_most=5)]
 
 
-def latency_ratio(bench: Bench, load: Callable[..., Coroutine[Any, Any, None]]) -> float:
+def ratio_next_to_workspace(bench: Bench) -> float:
+    data = bench.data()
+    with RunningServer(data, "--keys", str(write_keys(data)), "--log-level", "WARNING") as server:
+        quiet = asyncio.run(create_project(server.port, "quiet"))
+        return slowdown(bench, server, quiet, do_the_worst, "hostile", token_for("quiet"))
+
+
+def latency_ratio(bench: Bench, load: Load) -> float:
     """The median latency under load, as a multiple of that without load."""
     with RunningServer(bench.data(), "--log-level", "WARNING") as server:
         busy = common.project(server, "busy")
         quiet = common.project(server, "quiet")
-        alone = median_write(server, quiet, bench.seconds)
-        context = multiprocessing.get_context("spawn")
-        started = context.Event()
-        done = context.Event()
-        writers = context.Process(target=run, args=(load, server.port, busy, started, done))
-        writers.start()
-        try:
-            assert started.wait(60), "the writers did not start"
-            under_load = median_write(server, quiet, bench.seconds)
-        finally:
-            done.set()
-            writers.join()
-        assert writers.exitcode == 0, "a writer failed"
+        return slowdown(bench, server, quiet, load, busy)
+
+
+def slowdown(bench: Bench, server: RunningServer, quiet: str, load: Load, busy: str, token: str | None = None) -> float:
+    alone = median_write(server, quiet, bench.seconds, token)
+    context = multiprocessing.get_context("spawn")
+    started = context.Event()
+    done = context.Event()
+    writers = context.Process(target=run, args=(load, server.port, busy, started, done))
+    writers.start()
+    try:
+        assert started.wait(180), "the writers did not start"
+        under_load = median_write(server, quiet, bench.seconds, token)
+    finally:
+        done.set()
+        writers.join()
+    assert writers.exitcode == 0, "a writer failed"
     return under_load / alone
 
 
-def median_write(server: RunningServer, project: str, seconds: float) -> float:
+def median_write(server: RunningServer, project: str, seconds: float, token: str | None) -> float:
     client = new_client()
-    ws = BlockingWebSocket(server.port, project, client)
+    ws = BlockingWebSocket(server.port, project, client, token)
     mine = client.encode()
     latencies = []
     end = time.perf_counter() + seconds
@@ -77,7 +92,7 @@ def median_write(server: RunningServer, project: str, seconds: float) -> float:
     return statistics.median(latencies)
 
 
-def run(load: Callable[..., Coroutine[Any, Any, None]], port: int, project: str, started: Event, done: Event) -> None:
+def run(load: Load, port: int, project: str, started: Event, done: Event) -> None:
     """Run the writers in this process until `done` is set.
 
     They have a low priority: on two cores, they would otherwise delay the server, and with it the measured writes.
@@ -85,19 +100,19 @@ def run(load: Callable[..., Coroutine[Any, Any, None]], port: int, project: str,
     os.nice(19)
 
     async def until_done() -> None:
-        writing = asyncio.create_task(load(port, project))
+        tasks = await load(port, project)
         await asyncio.sleep(WARM_SECONDS)
         started.set()
-        while not done.is_set() and not writing.done():
+        while not done.is_set():
             await asyncio.sleep(0.05)
-        if writing.done():
-            writing.result()
-        writing.cancel()
+        for task in tasks:
+            if task.done():
+                task.result()
 
     uvloop.run(until_done())
 
 
-async def over_http(port: int, project: str) -> None:
+async def over_http(port: int, project: str) -> list[asyncio.Task[None]]:
     values = itertools.count(1)
 
     def mutation() -> str:
@@ -106,13 +121,13 @@ async def over_http(port: int, project: str) -> None:
 
     for _ in range(WRITERS):
         await post(port, f"/v1/projects/{project}/mutations", mutation)
-    await asyncio.Event().wait()
+    return []
 
 
-async def over_websockets(port: int, project: str) -> None:
+async def over_websockets(port: int, project: str) -> list[asyncio.Task[None]]:
     clients = [new_client() for _ in range(WRITERS)]
     values = itertools.count(1)
     writers = [Writer(await connect(port, project, client), client, values) for client in clients]
     for writer in writers:
         writer.more(1)
-    await asyncio.Event().wait()
+    return []

@@ -41,9 +41,10 @@ def upgrade(port: int, project: str, address: str = "live") -> bytes:
     ).encode()
 
 
-def hello(client: str) -> bytes:
+def hello(client: str, token: str | None = None) -> bytes:
     """A hello without a cursor: the feed starts with the next commit."""
-    return text_frame(json.dumps({"type": "hello", "protocol": 1, "client": client, "cursor": None}).encode())
+    message = {"type": "hello", "protocol": 1, "client": client, "cursor": None, "token": token}
+    return text_frame(json.dumps(message).encode())
 
 
 HELLO_SQL = text_frame(b'{"type":"hello","protocol":1}')
@@ -130,10 +131,12 @@ class AsyncWebSocket(asyncio.Protocol):
         return await asyncio.wait_for(self._first, 30)
 
 
-async def connect(port: int, project: str, client: str | None) -> AsyncWebSocket:
+async def connect(port: int, project: str, client: str | None, token: str | None = None) -> AsyncWebSocket:
     """A connection that has received its welcome; without a client, a SQL connection."""
     _, ws = await asyncio.get_running_loop().create_connection(AsyncWebSocket, "127.0.0.1", port)
-    handshake = upgrade(port, project, "sql") + HELLO_SQL if client is None else upgrade(port, project) + hello(client)
+    handshake = (
+        upgrade(port, project, "sql") + HELLO_SQL if client is None else upgrade(port, project) + hello(client, token)
+    )
     ws.transport.write(handshake)
     welcome = await ws.wait_for_welcome()
     assert welcome["type"] == "welcome", welcome
@@ -190,14 +193,16 @@ async def post(port: int, path: str, body: Callable[[], str], index: int = 0) ->
 class BlockingWebSocket:
     """A websocket on a blocking socket, for the lowest latency between a push and its response."""
 
-    def __init__(self, port: int, project: str, client: str | None) -> None:
+    def __init__(self, port: int, project: str, client: str | None, token: str | None = None) -> None:
         """Without a client, a SQL connection."""
         self._socket = socket.create_connection(("127.0.0.1", port), timeout=30)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._frames = Frames()
         self._waiting: list[bytes] = []
         handshake = (
-            upgrade(port, project, "sql") + HELLO_SQL if client is None else upgrade(port, project) + hello(client)
+            upgrade(port, project, "sql") + HELLO_SQL
+            if client is None
+            else upgrade(port, project) + hello(client, token)
         )
         self.send(handshake)
         self.welcome = json.loads(self.receive())
