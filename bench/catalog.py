@@ -20,7 +20,9 @@ from .figure import Bench, Figure
 
 OWN_PROJECTS = 20
 REQUESTS = 30
-FEW, MANY, ENTRIES = 100, 100_000, 1_000_000
+FEW = 100
+MANY = 100_000
+ENTRIES = 1_000_000
 #: Workspaces of ten projects, each with one member.
 FILL = """
 CREATE TEMP VIEW filler AS
@@ -51,6 +53,7 @@ def filled(data: Path, count: int) -> Path:
 
 
 def requests(bench: Bench, many: int) -> list[Figure]:
+    request_costs(filled(bench.data(), FEW))  # the first server of a process is slower
     among_few, among_many = (request_costs(filled(bench.data(), count)) for count in (FEW, many))
     return [
         Figure(f"{name} among {many:,} projects, compared with {FEW}", "times", (among_many[name] / cost,), at_most=1.5)

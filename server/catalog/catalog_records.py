@@ -49,12 +49,12 @@ CONTRACT: dict[str, Any] = {
                 "unique": [["workspace", "fold"]],
                 "index": [
                     ["workspace", "created"],
-                    ["workspace", "sort_title"],
+                    ["workspace", "sort_title", "id"],
                     ["workspace", "by", "request"],
                     "created",
-                    "sort_title",
+                    ["sort_title", "id"],
                     "state",
-                    "contract",
+                    ["contract", "id"],
                 ],
             },
             "items": {

@@ -230,7 +230,8 @@ def test_a_restored_copy_is_private_and_gets_members_only_on_request(server: Ser
 def test_restoring_everything_does_not_bring_revoked_access_back(tmp_path: Path) -> None:  # A12
     kept = tmp_path / "kept"
     with ServerThread(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP) as server:
-        project, deleted = create_shared(server, "Plan"), create_shared(server, "Deleted")
+        project = create_shared(server, "Plan")
+        deleted = create_shared(server, "Deleted")
         path = f"/v1/projects/{project}"
         link = server.http.post(f"{path}/links", json={"role": "reader"}).json()["id"]
         webhook = server.http.post(WEBHOOKS, json={"url": "https://example.com/hook"}).json()["id"]
