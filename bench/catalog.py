@@ -104,5 +104,7 @@ def start(bench: Bench, entries: int) -> list[Figure]:
 def start_costs(data: Path) -> tuple[float, int]:
     """Processor time and KiB of memory, after the first list."""
     with RunningServer(data) as server:
+        server.stop()  # the first start follows the filling, not a shutdown of the server
+        server.start()
         assert len(server.request("GET", "/v1/projects")[1]["projects"]) == FEW, "the catalog has lost its filling"
         return common.cpu_seconds(server.pid), common.memory_kib(server.pid)
