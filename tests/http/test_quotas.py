@@ -92,7 +92,8 @@ def test_an_unfinished_import_counts_with_its_size(ada: Tenant) -> None:  # W19
 
 def test_a_full_workspace_reads_exports_and_deletes(ada: Tenant) -> None:  # W20
     ada.limit(bytes=MIB)
-    large, small = ada.add(), ada.add()
+    large = ada.add()
+    small = ada.add()
     assert (ada.write(small, "x"), ada.write(large, "x" * MIB)) == (200, 200)
     wait_for(lambda: ada.used("bytes") > 2 * MIB)
 
@@ -158,7 +159,8 @@ def test_a_transaction_cannot_pass_the_quota(ada: Tenant) -> None:  # W20
 
 def test_usage_is_known_on_followers_and_after_a_restart(tmp_path: Path) -> None:  # W22
     with in_process_cluster(tmp_path, authenticate=login) as cluster:
-        at_leader, at_follower = Tenant(cluster["a"], "acme"), Tenant(cluster["b"], "acme")
+        at_leader = Tenant(cluster["a"], "acme")
+        at_follower = Tenant(cluster["b"], "acme")
         at_leader.limit(bytes=MIB)
         project = at_leader.add()
         at_leader.write(project, "x" * MIB)
@@ -175,7 +177,8 @@ def test_usage_is_known_on_followers_and_after_a_restart(tmp_path: Path) -> None
 
 def test_one_workspace_cannot_take_all_open_projects(tmp_path: Path) -> None:  # W19
     with ServerThread(tmp_path / "data", authenticate=login, limits=Limits(open_projects=4)) as server:
-        acme, mallory = Tenant(server), Tenant(server)
+        acme = Tenant(server)
+        mallory = Tenant(server)
         plan = acme.add()
         projects = [mallory.add() for _ in range(5)]
         with ExitStack() as stack:
