@@ -72,6 +72,11 @@ def test_a_single_team_has_no_quotas(server: ServerThread, tmp_path: Path) -> No
         assert set(Caller(without_keys, None).do("GET", "workspaces/any")["quotas"].values()) == {None}
 
 
+def test_a_project_counts_before_it_is_opened(ada: Tenant) -> None:  # W19
+    project = ada.do("GET", f"projects/{ada.add()}")
+    wait_for(lambda: ada.used("bytes") >= project["size"] > 0)
+
+
 def test_projects_copies_and_imports_count_as_projects(ada: Tenant) -> None:  # W19
     ada.limit(projects=2)
     project = ada.add()
