@@ -101,7 +101,8 @@ def is_valid_user(user: str) -> bool:
 
 def display_name(name: str) -> str | None:
     """A name without control characters and at most MAX_NAME_CHARACTERS long, or None if nothing is left."""
-    return "".join(filter(str.isprintable, " ".join(name.split())))[:MAX_NAME_CHARACTERS] or None
+    words = name[: 10 * MAX_NAME_CHARACTERS].split()
+    return "".join(filter(str.isprintable, " ".join(words)))[:MAX_NAME_CHARACTERS] or None
 
 
 def personal_workspace(user: str) -> str:

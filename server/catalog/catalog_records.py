@@ -14,6 +14,8 @@ from ..common.model import ValidationError
 from ..common.names import DEFAULT_WORKSPACE
 
 MAX_META_BYTES = 16 * 1024
+#: Metadata appears in the lists of other users, whose JSON parsers limit the depth.
+MAX_META_DEPTH = 32
 ROLE = {"enum": ["reader", "editor", "owner"], "type": "string"}
 PROJECT_REFERENCE = {"type": "string", "x-sql": {"references": "project", "onDelete": "cascade"}}
 CURSOR = {"epoch": {"type": "string"}, "version": {"type": "integer"}, "saved": {"type": "integer"}}
@@ -318,10 +320,18 @@ def encode_meta(meta: dict[str, Any]) -> str:
     encoded = msgspec.json.encode(meta)
     if len(encoded) > MAX_META_BYTES:
         why = f"has {len(encoded):,} bytes as JSON, the limit is {MAX_META_BYTES:,}"
-        raise Rejected(
-            "invalid", f"meta {why}; store larger values in the project", (ValidationError(why, pointer="/meta"),)
-        )
-    return encoded.decode()
+    elif _is_deeper(meta, MAX_META_DEPTH):
+        why = f"has more than {MAX_META_DEPTH} levels of objects and arrays"
+    else:
+        return encoded.decode()
+    raise Rejected("invalid", f"meta {why}; store such values in the project", (ValidationError(why, pointer="/meta"),))
+
+
+def _is_deeper(value: Any, levels: int) -> bool:
+    if not isinstance(value, dict | list | tuple):
+        return False
+    items = value.values() if isinstance(value, dict) else value
+    return levels == 0 or any(_is_deeper(item, levels - 1) for item in items)
 
 
 def now() -> int:

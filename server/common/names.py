@@ -17,6 +17,8 @@ from .model import MutationId, ValidationError
 
 MAX_BYTES = 200
 MAX_TITLE_CHARACTERS = 300
+#: Normalizing takes quadratic time, so longer input is cut first. It stays invalid: at most four characters become one.
+MAX_NORMALIZED_CHARACTERS = 4 * (MAX_TITLE_CHARACTERS + 1)
 #: Length of a project id, in hexadecimal digits.
 ID_DIGITS = 32
 is_project_id = re.compile(rf"[0-9a-f]{{{ID_DIGITS}}}").fullmatch
@@ -61,7 +63,7 @@ def valid_workspace_name(name: str) -> str:
 
 def valid_title(title: str) -> str:
     """Return the title of a project in Unicode normalization form C. Raises Rejected `invalid`."""
-    title = unicodedata.normalize("NFC", title)
+    title = unicodedata.normalize("NFC", title[:MAX_NORMALIZED_CHARACTERS])
     if len(title) > MAX_TITLE_CHARACTERS:
         why = f"has more than {MAX_TITLE_CHARACTERS} characters"
     elif any(unicodedata.category(character) in ("Cc", "Cs") for character in title):
@@ -81,7 +83,7 @@ def valid_project_name(name: str) -> str:
 
 def valid_name(name: str) -> str:
     """Return the name in Unicode normalization form C. Raises Rejected `invalid` with the reason."""
-    name = unicodedata.normalize("NFC", name) if isinstance(name, str) else ""
+    name = unicodedata.normalize("NFC", name[:MAX_NORMALIZED_CHARACTERS]) if isinstance(name, str) else ""
     if not name or name != name.strip():
         raise _invalid_name("is empty, or begins or ends with a space")
     if len(name.encode("utf-8", "surrogatepass")) > MAX_BYTES:
@@ -98,7 +100,7 @@ def valid_name(name: str) -> str:
 
 def folded(name: str) -> str:
     """Return the form used to compare names; it ignores case, width and composition."""
-    return unicodedata.normalize("NFKC", unicodedata.normalize("NFKC", name).casefold())
+    return unicodedata.normalize("NFKC", unicodedata.normalize("NFKC", name[:MAX_NORMALIZED_CHARACTERS]).casefold())
 
 
 def valid_contract_name(name: str) -> str:

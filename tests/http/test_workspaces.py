@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import hashlib
+import json
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -115,6 +117,21 @@ def test_an_invalid_description_is_rejected_with_its_place(ada: Caller, acme: st
     for method, path in (("POST", f"workspaces/{acme}/projects"), ("PATCH", f"projects/{project}")):
         response = ada.send(method, path, body)
         assert (response.status_code, response.json()["error"]["errors"][0]["pointer"]) == (422, f"/{next(iter(body))}")
+
+
+def test_metadata_is_not_nested_so_deeply_that_lists_cannot_be_decoded(ada: Caller, acme: str) -> None:
+    path = f"projects/{ada.create(acme)}"
+    assert [ada.status("PATCH", path, {"meta": {"a": json.loads("[" * n + "]" * n)}}) for n in (31, 32)] == [200, 422]
+
+
+def test_many_combining_marks_do_not_block_the_server(ada: Caller, acme: str) -> None:  # W11
+    text = "a" + "\u0301" * 30_000 + "\u0316" * 30_000  # sorting them takes quadratic time
+    path = f"projects/{ada.create(acme)}"
+    ada.do("POST", f"{path}/versions", {"name": "first"})
+    start = time.process_time()
+    assert [ada.status("PATCH", path, {member: text}) for member in ("title", "name")] == [422, 422]
+    assert ada.status("POST", f"workspaces/{acme}/projects", {"from": {"project": path[9:], "version": text}}) == 404
+    assert time.process_time() - start < 3
 
 
 def test_an_invalid_workspace_name_is_explained(server: ServerThread) -> None:

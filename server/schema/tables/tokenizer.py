@@ -16,7 +16,7 @@ from typing import cast
 import apsw
 
 #: Increase the number when tokens change, so that existing indexes are rebuilt.
-TOKENIZER = "sharelite 1"
+TOKENIZER = "sharelite 2"
 #: Marks count as letters, because the vowels of Hindi and other languages are marks.
 _SPACED = ["remove_diacritics", "2", "categories", "L* N* Co M*"]
 _SPACELESS = (
@@ -35,6 +35,8 @@ _IGNORED = re.compile(f"[\u0591-\u05c7\u0610-\u061a\u0640\u064b-\u065f\u0670{_VA
 BLOCK_BYTES = 64 << 10
 #: The start of a text up to its last space, or else up to the start of its last character.
 _BLOCK = re.compile(rb".*[ \n]|.+(?=[^\x80-\xbf])|.+", re.DOTALL)
+#: Normalizing takes quadratic time and holds the GIL, so longer tokens are normalized in parts.
+_NORMALIZED_CHARACTERS = 256
 
 Tokens = list[tuple[int, int, str]]
 
@@ -84,4 +86,8 @@ def _character(text: str) -> tuple[str, int]:
 
 def _plain(token: str) -> str:
     """Normalise full-width and half-width forms, ligatures, case, and ß to ss."""
-    return token if token.isascii() else _IGNORED.sub("", unicodedata.normalize("NFKC", token)).casefold()
+    if token.isascii():
+        return token
+    if len(token) > (size := _NORMALIZED_CHARACTERS):
+        return "".join([_plain(token[start : start + size]) for start in range(0, len(token), size)])
+    return _IGNORED.sub("", unicodedata.normalize("NFKC", token)).casefold()

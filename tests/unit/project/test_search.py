@@ -6,6 +6,7 @@ import asyncio
 import json
 import os
 import re
+import time
 from collections.abc import AsyncIterator, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, closing
@@ -312,3 +313,13 @@ def test_defaults_cannot_fill_the_disk_with_indexes(tmp_path: Path, monkeypatch:
             assert not list(tmp_path.glob("search-*"))
 
     asyncio.run(scenario())
+
+
+def test_a_word_of_many_marks_is_indexed_in_linear_time() -> None:  # W11
+    connection = apsw.Connection(":memory:")
+    register_tokenizer(connection)
+    word = "a" + "\u05b1" * 16_000 + "\u05b0" * 16_000  # sorting them takes quadratic time
+    start = time.thread_time()
+    connection.execute("CREATE VIRTUAL TABLE words USING fts5(text, tokenize=sharelite)")
+    connection.execute("INSERT INTO words VALUES (?)", (f"{word} " * 4,))
+    assert time.thread_time() - start < 1.5
