@@ -235,7 +235,7 @@ class EmbeddedApi:
 
     @on_leader
     async def remove_from_workspace(self, workspace: str, user: str) -> None:
-        """Like `remove_member`, for all projects of a workspace."""
+        """Like `remove_member`, for all projects of a workspace. It also removes the webhooks that they added."""
         await self._workspace(workspace).remove_member(user)
 
     @on_leader

@@ -49,19 +49,21 @@ class GrantRegistry:
     async def put_member(
         self, project: ProjectRecord, user: str, role: Role, name: str | None, by: str
     ) -> MemberRecord:
-        """Add a member, or change their role. Without a `name`, the former one stays."""
+        """Add a member, or change their role. Without a `name`, the former one stays. A member who becomes a reader
+        loses the editor links that they created."""
         member = new_member(project, user, role, name, by)
+        removals: list[Operation] = []
         if (former := self.member(project.id, member.id)) is not None:
             created = former.created if former.role == role else max(member.created, former.created + 1)
             member = replace(member, created=created, name=name or former.name)
-        await self._write(by, member_operation(member))
+            if role == "reader" and former.role != role:
+                removals = [_link_removal(link) for link in await self._links_of(former, by) if link.role != role]
+        await self._write(by, member_operation(member), *removals)
         return member
 
     async def remove_member(self, member: MemberRecord, by: str) -> None:
         """Remove a member, and revoke the links that they created, whose secrets they may still know."""
-        await self._catch_up(by)
-        links = [link for link in await self.links(member.project) if link.by == member.user]
-        removals = [Operation("d", "link", (link.project, link.id), {}) for link in links]
+        removals = map(_link_removal, await self._links_of(member, by))
         await self._write(by, Operation("d", "member", (member.project, member.id), {}), *removals)
 
     async def remove_from_workspace(self, workspace: str, user: str, by: str) -> None:
@@ -70,6 +72,10 @@ class GrantRegistry:
         while found := await self._rows.read(lambda db: select(db, GRANTS_IN_WORKSPACE, (user, workspace, REMOVALS))):
             await self._write(by, *[Operation("d", row["kind"], (row["project"], row["id"]), {}) for row in found])
             await self._catch_up(by)
+
+    async def _links_of(self, member: MemberRecord, by: str) -> list[LinkRecord]:
+        await self._catch_up(by)
+        return [link for link in await self.links(member.project) if link.by == member.user]
 
     async def _catch_up(self, by: str) -> None:
         """Make queries see the grants that a full disk has kept out of data.db. Raises DiskFull."""
@@ -80,7 +86,11 @@ class GrantRegistry:
         await self._write(link.by, row_operation("link", KEY, link))
 
     async def remove_link(self, link: LinkRecord, by: str) -> None:
-        await self._write(by, Operation("d", "link", (link.project, link.id), {}))
+        await self._write(by, _link_removal(link))
+
+
+def _link_removal(link: LinkRecord) -> Operation:
+    return Operation("d", "link", (link.project, link.id), {})
 
 
 def member_id(user: str) -> str:

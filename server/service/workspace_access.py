@@ -158,8 +158,9 @@ class WorkspaceAccess:
         await self.services.workspace_deletion.delete(self.name, self._user)
 
     async def remove_member(self, user: str) -> None:
-        """Remove a user from all projects, and revoke the links that they created."""
+        """Remove a user from all projects, with the links and webhooks that they created."""
         self.require(WorkspaceAction.MANAGE)
         async with self._catalog.workspaces.lock(self.name):
             await self._catalog.grants.remove_from_workspace(self.name, user, self._user)
+            await self.services.webhooks.remove_added_by(self.name, user, self._user)
         logger.info("member removed", extra={"workspace": self.name, "member": user, "user": self._user})

@@ -57,7 +57,15 @@ class WebhookService:
 
     async def remove(self, workspace: str, id: str, by: str) -> None:
         """Raises NotFound."""
-        webhook = self._find(workspace, id)
+        await self._remove(self._find(workspace, id), by)
+
+    async def remove_added_by(self, workspace: str, user: str, by: str) -> None:
+        """Remove the webhooks that a user has added, because that user may control their receivers."""
+        for webhook in self._registry.of_workspace(workspace):
+            if webhook.by == user:
+                await self._remove(webhook, by)
+
+    async def _remove(self, webhook: WebhookRecord, by: str) -> None:
         while await self._queues.shorten(webhook.id):
             pass
         await self._registry.remove(webhook, by)

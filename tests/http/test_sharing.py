@@ -140,6 +140,25 @@ def test_a_member_can_leave_and_loses_their_links(server: ServerThread, ada: Cal
     ]
 
 
+def test_an_owner_who_becomes_a_reader_cannot_edit_through_their_link(
+    server: ServerThread, ada: Caller, project: str
+) -> None:  # P23
+    share(ada, project, "member", "owner")
+    links = [share(Caller(server, "bob"), project, "link", role)[0] for role in ("editor", "reader")]
+    share(ada, project, "member", "editor")
+    assert Caller(server, links[0]).write(project, "a") == 200
+    share(ada, project, "member", "reader")
+    assert [Caller(server, link).status("GET", f"projects/{project}") for link in links] == [401, 200]
+
+
+def test_a_user_who_is_removed_from_a_workspace_loses_their_webhooks(server: ServerThread, acme: str) -> None:  # P23
+    boss, eve = [Caller(server, f"{user}:{acme}:owner") for user in ("boss", "eve")]
+    for owner in (boss, eve):
+        owner.do("POST", f"workspaces/{acme}/webhooks", {"url": "https://hooks.invalid/"})
+    boss.do("DELETE", f"workspaces/{acme}/members/eve")
+    assert [each["by"] for each in boss.do("GET", f"workspaces/{acme}/webhooks")["webhooks"]] == ["boss"]
+
+
 def test_a_user_is_removed_from_all_projects_of_one_workspace(
     server: ServerThread, ada: Caller, acme: str
 ) -> None:  # P23

@@ -107,8 +107,8 @@ export const chinese = {
   Remove: '移除',
   'Remove user': '移除用户',
   'Remove a user': '移除用户',
-  'Removes a user from all projects here, and revokes the links that they created.':
-    '把用户从此工作区的所有项目中移除，并撤销其创建的链接。',
+  'Removes a user from all projects here, with the links and webhooks they created.':
+    '将用户从这里的所有项目中移除，并删除其创建的链接和 Webhook。',
   'User ID': '用户 ID',
   'The “sub” of their token. Roles in that token last until it expires.':
     '即其令牌中的“sub”。令牌授予的角色在令牌过期前仍然有效。',

@@ -45,7 +45,7 @@ export function WorkspacePage({ name }: { name: string }) {
         </div>
         <div>
           <h2>{t('Remove a user')}</h2>
-          <p className="soft">{t('Removes a user from all projects here, and revokes the links that they created.')}</p>
+          <p className="soft">{t('Removes a user from all projects here, with the links and webhooks they created.')}</p>
           <DialogButton label={t('Remove user')} title={t('Remove a user')}>
             <RemoveUser path={path} />
           </DialogButton>
@@ -106,7 +106,7 @@ function RemoveUser({ path }: { path: string }) {
   };
   return (
     <Form danger action={t('Remove')} onSubmit={(field) => remove(field('user'))}>
-      <p>{t('Removes a user from all projects here, and revokes the links that they created.')}</p>
+      <p>{t('Removes a user from all projects here, with the links and webhooks they created.')}</p>
       <Field label={t('User ID')} hint={t('The “sub” of their token. Roles in that token last until it expires.')}>
         {(control) => (
           <input {...control} name="user" required pattern=".*[^.\s].*" autoComplete="off" autoCapitalize="none" />

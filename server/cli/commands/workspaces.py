@@ -138,7 +138,7 @@ def set_(
 @click.argument("user")
 @pass_server
 def remove_member(server: RemoteServer, workspace: str, user: str) -> None:
-    """Remove a user from all projects of a workspace, and revoke the links that they created.
+    """Remove a user from all projects of a workspace, with the links and webhooks that they created.
 
     Use it when a person leaves: otherwise they still own the projects that they created. The roles in their token last
     until it expires.

@@ -84,7 +84,10 @@ async def list_members(call: ProjectCall) -> MemberList:
 
 @routes.put(PROJECT + MEMBER, ProjectAction.SHARE)
 async def put_member(call: ProjectCall, body: MemberUpdate) -> MemberInfo:
-    """Add a member, or change their role."""
+    """Add a member, or change their role.
+
+    If they become a reader, the editor links that they created are revoked.
+    """
     return MemberInfo.of(await call.sharing.put_member(call.request.path_params["user"], body.role, body.name))
 
 

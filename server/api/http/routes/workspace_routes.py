@@ -107,7 +107,7 @@ async def delete_workspace(call: WorkspaceCall) -> None:
 
 @routes.delete(WORKSPACE + MEMBER, WorkspaceAction.MANAGE)
 async def remove_workspace_member(call: WorkspaceCall) -> None:
-    """Remove a user from all projects of a workspace, and revoke the links that they created.
+    """Remove a user from all projects of a workspace, with the links and webhooks that they created.
 
     What their token grants lasts until it expires.
     """
