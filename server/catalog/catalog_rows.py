@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import threading
 from collections import OrderedDict
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import Any, Generic, Protocol, TypeVar
 
 import apsw
@@ -13,6 +14,8 @@ import msgspec
 from ..common.errors import Unavailable
 from ..common.model import Change, Key, Operation
 from ..project.project import Project
+from ..project.readers import Readers
+from ..sync.log.apply_changes import SYSTEM_ERRORS
 from ..sync.wire_format import decode_commit
 
 T = TypeVar("T")
@@ -52,7 +55,7 @@ class CatalogRows:
         readers = self._own.readers
         if readers.ended is not None:
             raise Unavailable("the catalog is being reopened")
-        with readers.reporting_damage():
+        with _reporting_errors(readers):
             reader = readers.acquire()
             try:
                 return select(reader.statements.connection, sql, parameters)
@@ -72,7 +75,7 @@ class CatalogRows:
             finally:
                 readers.release(reader)
 
-        with readers.reporting_damage():
+        with _reporting_errors(readers):
             return await readers.run_cleanup(with_reader)  # lists must work on a full disk, even if they are behind
 
     def _on_commits(self) -> None:
@@ -129,6 +132,16 @@ class CachedTable(Generic[T]):
                 self._cache.clear()
             elif change.table == self._table:
                 self._cache.pop(change.key, None)
+
+
+@contextmanager
+def _reporting_errors(readers: Readers) -> Iterator[None]:
+    """Callers include the callbacks of the event loop, which expect no other error than Unavailable."""
+    try:
+        with readers.reporting_damage():
+            yield
+    except SYSTEM_ERRORS as problem:
+        raise Unavailable(f"the catalog cannot be read ({type(problem).__name__})") from problem
 
 
 def select(connection: apsw.Connection, sql: str, parameters: Sequence[Any] = ()) -> list[Row]:

@@ -12,6 +12,14 @@ from ..common.model import Mutation, Outcome
 if TYPE_CHECKING:
     from .project import Project
 
+#: Raises if the caller has lost the access that some work needs. Work that waits calls it again before it commits, and
+#: before it returns what it has read (SPEC P9). Event loop's thread.
+CheckAccess = Callable[[], object]
+
+
+def unchecked() -> None:
+    """The `CheckAccess` of work that has no user."""
+
 
 class Replication(Protocol):
     """How the projects and the catalog of a server reach their leader, and how their files are repaired.

@@ -104,7 +104,7 @@ async def list_projects(
     selection = ProjectSelection(
         everything=identity.admin,
         workspaces=[name for name, role in identity.workspaces.items() if RANK[role]],
-        ids=[*identity.projects, *identity.edits],
+        ids=[id for id in (*identity.projects, *identity.edits) if identity.project_role(id)],
         member=identity.user,
         within=workspace,
     )

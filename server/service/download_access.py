@@ -196,5 +196,6 @@ class DownloadAccess:
             version = at or project.version
             lines = CommitReader(self._access, project, project.history.dropped_version, memory).lines(version)
             return ExportedFile(form, version, project.epoch, {}, lines)
-        export = await self._services.exports.export(project, client, self._access.is_guest, form, at, excel)
+        check = self._access.checker(ProjectAction.DOWNLOAD)
+        export = await self._services.exports.export(project, client, self._access.is_guest, form, at, excel, check)
         return ExportedFile(form, export.version, project.epoch, export.skipped, export.content)

@@ -148,6 +148,7 @@ class HistoryAccess:
                 body_hash=body_hash,
                 skip_invalid=partial,
                 dry_run=dry_run,
+                check_access=self._access.checker(ProjectAction.ROLL_BACK),
             )
             result = _commit_result(done, _column_types(project))
         if done.outcome.kind == "committed":
@@ -171,6 +172,7 @@ class HistoryAccess:
                 project,
                 source,
                 self._user,
+                lambda: (access.require(ProjectAction.MERGE), other.require(ProjectAction.COPY)),
                 by_name=self._name,
                 id=id,
                 tag=tag,

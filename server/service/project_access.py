@@ -8,7 +8,7 @@ from __future__ import annotations
 import logging
 import secrets
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, AsyncExitStack, nullcontext
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, Literal, NamedTuple
 
 from ..access.auth import Identity
@@ -18,6 +18,7 @@ from ..common.model import ContractChange, Mutation, Outcome
 from ..common.names import DEFAULT_WORKSPACE
 from ..processes.budget import ByteBudget
 from ..project.project import Project
+from ..project.project_interfaces import CheckAccess
 from ..project.search.project_search import Hits, SearchQuery, find
 from ..project.sql.project_sql import wait_for_version
 from ..schema.contract import Contract
@@ -122,6 +123,10 @@ class ProjectAccess:
             raise Forbidden(action.role, rights.role)
         return rights
 
+    def checker(self, action: ProjectAction) -> CheckAccess:
+        """For work that may wait so long that the caller loses access meanwhile."""
+        return partial(self.require, action)
+
     def hold(self, action: ProjectAction) -> AbstractAsyncContextManager[Project]:
         """Check an action, and open the project for it. Raises as `require` and `Catalog.hold`."""
         self.require(action)
@@ -178,11 +183,15 @@ class ProjectAccess:
 
     async def import_csv(self, content: bytes, options: CsvOptions) -> CsvImported:
         self.require(ProjectAction.WRITE)
-        return await self.services.imports.import_csv(self.id, content, options, self.identity.user, self.identity.name)
+        identity = self.identity
+        check = self.checker(ProjectAction.WRITE)
+        return await self.services.imports.import_csv(self.id, content, options, identity.user, identity.name, check)
 
     async def search(self, query: SearchQuery) -> Hits:
         async with self.hold(ProjectAction.QUERY) as project:
-            return await find(project, query)
+            hits = await find(project, query)
+        self.require(ProjectAction.QUERY)  # it may have waited for its index
+        return hits
 
     async def contract(self, version: int | None) -> tuple[Contract, list[ContractChange]]:
         """The contract of a version (None: the current one), and the changes that led to it."""

@@ -39,8 +39,10 @@ class SqlAccess:
         if request.has_ddl and (leader := LeaderSql.unless_leading(access)) is not None:
             access.require(sql_action(request))
             return await leader.run(request)
-        async with access.hold(sql_action(request)) as project:
-            return await project_sql.run(project, request, access.identity.user, access.identity.name)
+        action = sql_action(request)
+        identity = access.identity
+        async with access.hold(action) as project:
+            return await project_sql.run(project, request, identity.user, identity.name, access.checker(action))
 
     async def read_lines(self, request: SqlRequest, stack: AsyncExitStack) -> AsyncGenerator[bytes]:
         """Stream the rows of reads as NDJSON. The project stays open until `stack` is closed."""
@@ -51,7 +53,7 @@ class SqlAccess:
                 "application/x-ndjson is only available for statements that only read; accept JSON instead"
             )
         await project_sql.wait_for_consistency(project, request)
-        return project_sql.stream_lines(project, request)
+        return project_sql.stream_lines(project, request, self._access.checker(ProjectAction.QUERY))
 
     async def run_for_values(
         self, statements: tuple[Statement, ...], tag: str | None
@@ -159,7 +161,7 @@ class SqlSession:
             access.require(sql_action(request))
             project_sql.check(request)
             await project_sql.wait_for_consistency(project, request)
-            pieces = project_sql.stream_results(project, request)
+            pieces = project_sql.stream_results(project, request, access.checker(ProjectAction.QUERY))
         else:
             yield ResponseEnd(await SqlAccess(access).run(request))
             return

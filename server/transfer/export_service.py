@@ -22,6 +22,7 @@ from ..config import Limits
 from ..platforms import system
 from ..processes.budget import SharedSlots
 from ..processes.worker_process import WorkerCall, WorkerProcess
+from ..project.project_interfaces import CheckAccess, unchecked
 from .transfer_worker import transfer_process
 
 if TYPE_CHECKING:
@@ -68,7 +69,14 @@ class ExportService:
         self._files.remove_folder(self._folder)
 
     async def export(
-        self, project: Project, client: str, is_guest: bool, form: Form, at: int | None = None, for_excel: bool = False
+        self,
+        project: Project,
+        client: str,
+        is_guest: bool,
+        form: Form,
+        at: int | None = None,
+        for_excel: bool = False,
+        check_access: CheckAccess = unchecked,
     ) -> Export:
         """Start an export for a client. `at` selects an earlier version. Closing the content stops the work.
 
@@ -90,6 +98,7 @@ class ExportService:
                 if at is not None:
                     await project.history.snapshot(at)
                 version = await project.readers.query(copy, at)
+                check_access()
                 call = await process.request("export", str(folder / "copy.db"), form, for_excel)
                 skipped = await _next_part(call)
         except BaseException:

@@ -41,6 +41,7 @@ from ..common.names import new_project_id
 from ..config import Limits
 from ..platforms import system
 from ..processes.budget import SharedSlots
+from ..project.project_interfaces import CheckAccess
 from ..schema.contract import Contract
 from . import transfer_worker
 from .csv import csv_import
@@ -112,14 +113,22 @@ class ImportService:
         self._csv_slots = SharedSlots(limits.running_imports, 1, limits.workspace_share)
 
     async def import_csv(
-        self, project: str, content: bytes, options: csv_import.CsvOptions, user: str, user_name: str | None
+        self,
+        project: str,
+        content: bytes,
+        options: csv_import.CsvOptions,
+        user: str,
+        user_name: str | None,
+        check_access: CheckAccess,
     ) -> csv_import.CsvImported:
         """Add the rows of a CSV file to a table. Raises Unavailable, and as `csv_import.import_csv`."""
         slot = self._csv_slots.of(self._catalog.workspace_of(project)).hold(
             user, CSV_WAIT_SECONDS, "importing CSV files"
         )
         async with slot, self._catalog.hold(project) as opened:
-            return await csv_import.import_csv(opened, content, options, user, user_name, self._limits.mutation)
+            return await csv_import.import_csv(
+                opened, content, options, user, user_name, self._limits.mutation, check_access
+            )
 
     def start(self) -> None:
         """Resume imports after a restart, and remove old ones."""

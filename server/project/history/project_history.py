@@ -47,6 +47,7 @@ from ...sync.log.project_log import LogPosition, is_known_id, last_lost_entry, r
 from ...sync.mutations.open_transaction import OpenTransaction
 from ...sync.wire_format import decode_commit
 from ..contract_change import lost_values
+from ..project_interfaces import CheckAccess, unchecked
 from ..sql.project_sql import StatementRejected
 from .rollback_plan import RollbackPlan, write_changes
 
@@ -321,6 +322,7 @@ class History:
         body_hash: bytes = b"",
         skip_invalid: bool = False,
         dry_run: bool = False,
+        check_access: CheckAccess = unchecked,
     ) -> RollbackResult:
         """Restore all rows to a past version or named version with a new commit. `skip_invalid`: skip rows that can no
         longer be restored, instead of failing. Raises what `resolve_version` raises, StatementRejected, NotProcessed.
@@ -332,7 +334,9 @@ class History:
         make_mutation = partial(Mutation, by, id=id, tag=tag, body_hash=body_hash, user_name=by_name)
         if not dry_run and (outcome := await self.original_outcome(make_mutation(PreparedChanges(0)))) is not None:
             return await self._repeated_result(to, outcome)
-        return await self._roll_back_to(await self.resolve_version(to), make_mutation, skip_invalid, dry_run)
+        return await self._roll_back_to(
+            await self.resolve_version(to), make_mutation, skip_invalid, dry_run, check_access
+        )
 
     @uncancelled
     async def original_outcome(self, mutation: Mutation) -> Outcome | None:
@@ -367,10 +371,15 @@ class History:
 
     @uncancelled
     async def _roll_back_to(
-        self, version: int, make_mutation: Callable[[PreparedChanges], Mutation], skip_invalid: bool, dry_run: bool
+        self,
+        version: int,
+        make_mutation: Callable[[PreparedChanges], Mutation],
+        skip_invalid: bool,
+        dry_run: bool,
+        check_access: CheckAccess,
     ) -> RollbackResult:
         with self.reserve_memory() as memory:
-            return await self._plan_and_write(version, make_mutation, skip_invalid, dry_run, memory)
+            return await self._plan_and_write(version, make_mutation, skip_invalid, dry_run, check_access, memory)
 
     async def _plan_and_write(
         self,
@@ -378,6 +387,7 @@ class History:
         make_mutation: Callable[[PreparedChanges], Mutation],
         skip_invalid: bool,
         dry_run: bool,
+        check_access: CheckAccess,
         memory: Reservation,
     ) -> RollbackResult:
         project = self._project
@@ -402,6 +412,7 @@ class History:
                         raise Rejected("conflict", "the contract has changed in the meantime; repeat the rollback")
                 except Rejected as rejected:
                     plan = rejected
+            check_access()
             return partial(_changes, plan)
 
         result = await self.write(
@@ -517,7 +528,8 @@ def commit_at(version: int, log: apsw.Connection) -> Commit:
 
 
 def _find_by_name(versions: Sequence[NamedVersion], name: str) -> NamedVersion | None:
-    return next((each for each in versions if folded(each.name) == folded(name)), None)
+    fold = folded(name)
+    return next((each for each in versions if folded(each.name) == fold), None)
 
 
 def _find_by_id(versions: Sequence[NamedVersion], id: int) -> NamedVersion:

@@ -26,6 +26,7 @@ from ...sync.history.version_diff import VersionDiff, combine_changes, inverse
 from ...sync.log.schema_steps import rewrites_rows
 from ...sync.mutations.open_transaction import OpenTransaction
 from ...sync.wire_format import encode_key
+from ..project_interfaces import CheckAccess
 from .project_history import commit_at
 
 if TYPE_CHECKING:
@@ -49,6 +50,7 @@ async def merge(
     project: Project,
     other: Project,
     by: str,
+    check_access: CheckAccess,
     *,
     by_name: str | None = None,
     id: MutationId | None = None,
@@ -67,7 +69,7 @@ async def merge(
         and (outcome := await project.history.original_outcome(make_mutation(PreparedChanges(0)))) is not None
     ):
         return await _recorded_outcome(project, other, outcome)
-    return await _merge(project, other, make_mutation, prefer, dry_run)
+    return await _merge(project, other, make_mutation, prefer, dry_run, check_access)
 
 
 async def _recorded_outcome(project: Project, other: Project, outcome: Outcome) -> MergeOutcome:
@@ -85,6 +87,7 @@ async def _merge(
     make_mutation: Callable[[PreparedChanges], Mutation],
     prefer: Prefer | None,
     dry_run: bool,
+    check_access: CheckAccess,
 ) -> MergeOutcome:
     result = MergeResult([], [])
     # Merges in both directions at once would each start from rows that the other one is about to change.
@@ -103,6 +106,7 @@ async def _merge(
             nonlocal result
             if is_unchanged():
                 result = await other.readers.query(compare)
+            check_access()
             return work
 
         def is_unchanged() -> bool:

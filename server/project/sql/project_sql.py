@@ -21,6 +21,7 @@ from ...sql.row_spool import Spool
 from ...sql.sql_requests import SqlRequest
 from ...sql.statement_kind import controls_transaction, kind, names
 from ...sql.statement_runner import Description, approximate_size, check_response_size
+from ..project_interfaces import CheckAccess, unchecked
 from .sql_definitions import is_rebuild
 
 if TYPE_CHECKING:
@@ -57,21 +58,29 @@ class ResponseEnd(NamedTuple):
     json: bytes
 
 
-async def run(project: Project, request: SqlRequest, user: str, user_name: str | None = None) -> bytes:
+async def run(
+    project: Project,
+    request: SqlRequest,
+    user: str,
+    user_name: str | None = None,
+    check_access: CheckAccess = unchecked,
+) -> bytes:
     """Run a request and return the response body. Raises StatementRejected and all errors of reads and mutations."""
     check(request)
     if request.has_ddl:
-        return await _run_ddl(project, request, user, user_name)
+        return await _run_ddl(project, request, user, user_name, check_access)
     if request.reads and request.id is None:
         await wait_for_consistency(project, request)
-        return await _read_in_process(project, request, reads.read, None)
+        response = await _read_in_process(project, request, reads.read, None)
+        check_access()
+        return response
     if await uses_search_index(project, request.statements):
         raise Rejected("failed", SEARCH_NEEDS_READ_ONLY)
     if request.at is not None:
         raise BadRequest("at: writes use the current version; read an earlier one in a separate request")
     if request.atomic:
         return await _run_atomically(project, request, user, user_name)
-    return await _run_separately(project, request, user, user_name)
+    return await _run_separately(project, request, user, user_name, check_access)
 
 
 def check(request: SqlRequest) -> None:
@@ -86,7 +95,9 @@ def check(request: SqlRequest) -> None:
             )
 
 
-async def _run_ddl(project: Project, request: SqlRequest, user: str, user_name: str | None) -> bytes:
+async def _run_ddl(
+    project: Project, request: SqlRequest, user: str, user_name: str | None, check_access: CheckAccess
+) -> bytes:
     """Run statements that change tables, each as its own schema commit."""
     if request.id is not None or not all(kind(each.sql) in ("schema", "empty") for each in request.statements):
         raise BadRequest("statements that change tables need a separate request without an id")
@@ -96,6 +107,7 @@ async def _run_ddl(project: Project, request: SqlRequest, user: str, user_name: 
         start = time.perf_counter()
         try:
             if kind(statement.sql) == "schema":
+                check_access()
                 # DROP asks for values to be deleted; REBUILD must fail instead.
                 await project.redefine(statement.sql, user, not is_rebuild(statement.sql), user_name)
             results.append(sql_responses.result(Result((), (), [], 0, None, time.perf_counter() - start)))
@@ -189,20 +201,24 @@ async def read_results(project: Project, statements: Sequence[Statement]) -> tup
     )
 
 
-def stream_results(project: Project, request: SqlRequest) -> AsyncGenerator[bytes | ResponseEnd]:
+def stream_results(
+    project: Project, request: SqlRequest, check_access: CheckAccess
+) -> AsyncGenerator[bytes | ResponseEnd]:
     """Stream the rows of long reads, then the response body."""
-    return stream(project, lambda spool: _read_in_process(project, request, reads.read, spool.put))
+    return stream(project, lambda spool: _read_in_process(project, request, reads.read, spool.put), check_access)
 
 
-def stream_lines(project: Project, request: SqlRequest) -> AsyncGenerator[bytes]:
+def stream_lines(project: Project, request: SqlRequest, check_access: CheckAccess) -> AsyncGenerator[bytes]:
     """Stream the rows of read-only statements, one line each. An error before the first line is raised; a later one
     becomes the last line."""
     return _with_error_line(
-        stream(project, lambda spool: _read_in_process(project, request, reads.read_lines, spool.put))
+        stream(project, lambda spool: _read_in_process(project, request, reads.read_lines, spool.put), check_access)
     )
 
 
-async def stream(project: Project, begin: Callable[[Spool], Awaitable[bytes]]) -> AsyncGenerator[bytes | ResponseEnd]:
+async def stream(
+    project: Project, begin: Callable[[Spool], Awaitable[bytes]], check_access: CheckAccess = unchecked
+) -> AsyncGenerator[bytes | ResponseEnd]:
     """Stream what a reader writes to a spool, then its return value. A slow consumer does not slow the reader down."""
     loop = asyncio.get_running_loop()
     progressed = asyncio.Event()
@@ -223,12 +239,15 @@ async def stream(project: Project, begin: Callable[[Spool], Awaitable[bytes]]) -
         while True:
             progressed.clear()
             if (piece := spool.take()) is not None:
+                check_access()
                 yield piece
             elif reading.done():
                 break
             else:
                 await progressed.wait()
-        yield await reading
+        end = await reading
+        check_access()
+        yield end
     finally:
         spool.abandon()
         reading.cancel()
@@ -282,7 +301,9 @@ async def encode_results(results: Sequence[Result]) -> list[bytes]:
     return [sql_responses.result(result) for result in results]
 
 
-async def _run_separately(project: Project, request: SqlRequest, user: str, user_name: str | None) -> bytes:
+async def _run_separately(
+    project: Project, request: SqlRequest, user: str, user_name: str | None, check_access: CheckAccess
+) -> bytes:
     """Run each statement separately. An error in one does not stop the others."""
     encoded_results: list[bytes] = []
     version = project.version
@@ -297,14 +318,14 @@ async def _run_separately(project: Project, request: SqlRequest, user: str, user
                 searches = await uses_search_index(project, (statement,))
                 start = time.monotonic()
                 try:
-                    encoded_results.append(
-                        await project.readers.query_in_process(
-                            reads.read_one, statement, index, searches=searches, seconds=timeout_for((statement,))
-                        )
+                    found = await project.readers.query_in_process(
+                        reads.read_one, statement, index, searches=searches, seconds=timeout_for((statement,))
                     )
                 finally:
                     seconds_left -= time.monotonic() - start
-                size += len(encoded_results[-1])
+                check_access()
+                encoded_results.append(found)
+                size += len(found)
                 continue
             results: list[Result] = []
             for number, piece in enumerate(_split_statement(statement)):
@@ -317,6 +338,7 @@ async def _run_separately(project: Project, request: SqlRequest, user: str, user
                     user, Sql((piece,), answered=True), tag=request.tag, size=request.size, user_name=user_name
                 )
                 try:
+                    check_access()
                     outcome = await project.mutate(mutation)
                 except NotProcessed as problem:
                     done = f"the first {number * SETS_PER_MUTATION:,} parameter sets"

@@ -289,6 +289,8 @@ class ClientSession:
         Until the next `hello`, pushes are still processed and answered. `snapshot` is one from which the feed can
         continue. If a commit is too large for the feed, the newest snapshot may be older than that commit.
         """
+        if self.state in ("closing", "closed"):
+            return
         self.state = "reset"
         self._outbox.append(session_messages.reset(gone.reason, snapshot))
         self._answers.extend((0, session_messages.accepted(id, outcome)) for outcome, id in self._own_commits)

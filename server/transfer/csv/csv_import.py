@@ -21,6 +21,7 @@ from .csv_numbers import DecimalMark
 
 if TYPE_CHECKING:
     from ...project.project import Project
+    from ...project.project_interfaces import CheckAccess
 
 #: The rows must fit into one mutation. `sharelite import` sends larger files in several.
 MAX_FILE_BYTES = 8 << 20
@@ -47,7 +48,13 @@ class CsvImported(Struct, frozen=True):
 
 
 async def import_csv(
-    project: Project, content: bytes, options: CsvOptions, user: str, user_name: str | None, max_bytes: int
+    project: Project,
+    content: bytes,
+    options: CsvOptions,
+    user: str,
+    user_name: str | None,
+    max_bytes: int,
+    check_access: CheckAccess,
 ) -> CsvImported:
     """`max_bytes`: of the mutation. Raises Rejected with the lines of the errors, FileRejected and TooLarge."""
     process = transfer_worker.transfer_process(Path(tempfile.gettempdir()))
@@ -55,7 +62,9 @@ async def import_csv(
         rows, push = await _convert(process, project, content, options, max_bytes)
         if not rows:
             return CsvImported(0, project.version)
-        outcome = await project.mutate(await asyncio.to_thread(_mutation, push, content, options, user, user_name))
+        mutation = await asyncio.to_thread(_mutation, push, content, options, user, user_name)
+        check_access()
+        outcome = await project.mutate(mutation)
         if (rejection := outcome.rejection) is not None:
             lines = await process.ask("locate", rejection.errors)
             raise Rejected(rejection.code, "\n  ".join([rejection.message, *lines]))

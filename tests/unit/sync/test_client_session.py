@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from msgspec import Raw
 
-from sharelite.common.errors import CursorGone, OutOfOrder, Unavailable
+from sharelite.common.errors import CursorGone, NotFound, OutOfOrder, Unavailable
 from sharelite.common.model import EncodedCommit, MutationId, Outcome, Rejection
 from sharelite.config import Limits
 from sharelite.sync.sessions.changefeed import Changefeed
@@ -142,6 +142,13 @@ def test_messages_after_goodbye_are_ignored() -> None:  # W5
     assert send(session, "push", id=[ADA, 1], changes=[]) is None
     assert kinds(received(session))[-2:] == ["goodbye", "close"]
     assert send(session, "ping") is None
+
+
+def test_a_reset_does_not_revive_a_session_after_its_goodbye() -> None:  # P9
+    session = Room().join()
+    session.goodbye(NotFound("project", "p"))
+    session.reset(CursorGone("a read of the log has ended only now"))
+    assert send(session, "push", id=[ADA, 1], changes=[]) is None
 
 
 def test_binary_messages_are_rejected() -> None:  # W5
