@@ -45,7 +45,9 @@ export function WorkspacePage({ name }: { name: string }) {
         </div>
         <div>
           <h2>{t('Remove a user')}</h2>
-          <p className="soft">{t('Removes a user from all projects here, with the links and webhooks they created.')}</p>
+          <p className="soft">
+            {t('Removes a user from all projects here, with the links and webhooks they created.')}
+          </p>
           <DialogButton label={t('Remove user')} title={t('Remove a user')}>
             <RemoveUser path={path} />
           </DialogButton>
