@@ -149,6 +149,13 @@ export interface History {
   previewMerge(from: string, options?: MergeOptions): Promise<MergeResult>;
   /** The SQLite file of a version. */
   file(version: number): Promise<Uint8Array>;
+  /** The oldest version that the project has. It is greater than 1 if history was dropped. */
+  firstVersion(): Promise<number>;
+  /**
+   * Drops all versions before a version, given by its number or name. Only owners can do this, and it cannot be undone.
+   * Resolves to the oldest version that remains.
+   */
+  drop(before: number | string): Promise<number>;
 }
 
 /** A past version that the store currently shows (`showPastVersion`). */

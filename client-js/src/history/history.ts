@@ -4,6 +4,7 @@ import { decodeChange, encodeKey, type WireChange } from '../capture/wire.js';
 import type { Change, Row } from '../core/core-types.js';
 import { defined } from '../defined.js';
 import { type Cell, Real } from '../engine/types.js';
+import { StoreError } from '../errors.js';
 import { projectsOn } from '../projects/projects.js';
 import { Http, once, withQuery } from '../sync/http.js';
 import { createPlatform, type Platform } from '../sync/platform.js';
@@ -29,6 +30,7 @@ export function createHistory(options: HistoryOptions, overrides: Partial<Platfo
 }
 
 type WireCommit = Omit<Commit, 'version' | 'byName'> & { v: number; by_name?: string };
+type WireFirstVersion = { first_version: number };
 
 class ServerHistory implements History {
   private readonly project: () => Promise<string>;
@@ -127,6 +129,22 @@ class ServerHistory implements History {
   async file(version: number): Promise<Uint8Array> {
     const path = `/projects/${encodeURIComponent(await this.project())}/db?version=${version}`;
     return new Uint8Array(await this.http.request('GET', path, (response) => response.arrayBuffer()));
+  }
+
+  async firstVersion(): Promise<number> {
+    return (await this.get<WireFirstVersion>('history', { limit: 1 })).first_version;
+  }
+
+  async drop(before: number | string): Promise<number> {
+    // The server would take a name of digits for a version number, and drop other versions than intended.
+    const version = typeof before === 'string' && /^\d+$/.test(before) ? await this.versionNamed(before) : before;
+    return (await this.request<WireFirstVersion>('DELETE', withQuery('history', { before: version }))).first_version;
+  }
+
+  private async versionNamed(name: string): Promise<number> {
+    const found = (await this.namedVersions()).find((each) => each.name === name);
+    if (!found) throw new StoreError('not_found', `there is no version named "${name}"`);
+    return found.version;
   }
 
   private get<T>(path: string, query: Record<string, string | number | undefined> = {}): Promise<T> {
