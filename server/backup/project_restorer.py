@@ -20,6 +20,7 @@ from typing import Any
 
 import apsw
 from msgspec import Struct
+from msgspec.structs import replace
 
 from ..catalog.project_folders import COMPLETE_MARKER
 from ..common.errors import Damaged, NotFound, ShareliteError
@@ -71,12 +72,14 @@ class Unrestorable(ShareliteError):
 
 
 class RestoreResult(Struct, frozen=True):
-    """The restored files of a project. `unreadable` lists the versions of snapshots that could not be read."""
+    """The restored files of a project. `unreadable` lists the versions of snapshots that could not be read.
+    `is_later`: the requested point was dropped, and this is the oldest version after it."""
 
     version: int
     seq: int
     snapshot: int
     unreadable: tuple[int, ...] = ()
+    is_later: bool = False
 
 
 def no_progress(what: str | None, steps: int) -> None: ...
@@ -140,6 +143,12 @@ def fetch_rows(backup: ObjectStore, files: Files, project: str, folder: Path) ->
     return snapshot.version
 
 
+def _is_before(point: RestorePoint, start: StoredStart) -> bool:
+    if point.version is not None and point.version < start.version:
+        return True
+    return point.at is not None and point.at < entry_time(start.record)
+
+
 class Restorer:
     """Restores one project."""
 
@@ -149,8 +158,11 @@ class Restorer:
         self._index = index
         self._progress = progress
 
-    def restore(self, point: RestorePoint, folder: Path, id: str, epoch: str) -> RestoreResult:
-        """Restore the project to a new folder, with a new `id` and `epoch`. Replaces an existing folder.
+    def restore(
+        self, point: RestorePoint, folder: Path, id: str, epoch: str, *, or_oldest: bool = False
+    ) -> RestoreResult:
+        """Restore the project to a new folder, with a new `id` and `epoch`. Replaces an existing folder. With
+        `or_oldest`, a point in the dropped history stands for the oldest version that remains.
 
         Raises Unrestorable, ObjectStoreError, OSError and apsw errors, and then removes the folder.
         """
@@ -159,8 +171,12 @@ class Restorer:
             log = next((former for former in self._index.former if point.at < former.at), log)
         self._segments = log.log
         self._start = log.start
-        if log.start is not None:
-            self._require_kept(point, log.start)
+        is_later = False
+        if log.start is not None and _is_before(point, log.start):
+            if not or_oldest:
+                raise self._dropped(log.start)
+            point = RestorePoint(version=log.start.version)
+            is_later = True
         self._files.remove_folder(folder)
         self._files.make_folder(folder)
         try:
@@ -173,7 +189,7 @@ class Restorer:
             for path in folder.iterdir():
                 self._files.sync_file(path)
             self._files.write(folder / COMPLETE_MARKER, b"")
-            return restored
+            return replace(restored, is_later=is_later)
         except BaseException as problem:
             self._files.remove_folder(folder)
             if isinstance(problem, apsw.FullError) or getattr(problem, "errno", None) in (errno.ENOSPC, errno.EDQUOT):
@@ -182,15 +198,12 @@ class Restorer:
                 ) from problem
             raise
 
-    def _require_kept(self, point: RestorePoint, start: StoredStart) -> None:
-        """Raises Unrestorable for a point in the dropped history."""
-        since = entry_time(start.record)
-        if (point.version is not None and point.version < start.version) or (point.at is not None and point.at < since):
-            when = datetime.fromtimestamp(since / 1000, UTC).isoformat(timespec="milliseconds")
-            raise Unrestorable(
-                f"project {self._index.label!r}: its earlier history was dropped; "
-                f"the oldest version that can be restored is {start.version}, of {when}"
-            )
+    def _dropped(self, start: StoredStart) -> Unrestorable:
+        when = datetime.fromtimestamp(entry_time(start.record) / 1000, UTC).isoformat(timespec="milliseconds")
+        return Unrestorable(
+            f"project {self._index.label!r}: its earlier history was dropped; "
+            f"the oldest version that can be restored is {start.version}, of {when}"
+        )
 
     def _restore_files(
         self, point: RestorePoint, databases: ProjectDatabases, epoch: str, snapshots: Sequence[StoredSnapshot]

@@ -29,7 +29,8 @@ CONCURRENCY = 4
 
 
 class RestoreOutcome(Struct, frozen=True):
-    """The result for one project. `missing`: the backup never contained it. `problem`: why it could not be restored."""
+    """The result for one project. `missing`: the backup never contained it. `problem`: why it could not be restored.
+    `is_later`: it has dropped the history of that time, and has its oldest remaining version instead."""
 
     id: str
     name: str
@@ -37,6 +38,7 @@ class RestoreOutcome(Struct, frozen=True):
     missing: bool = False
     problem: str = ""
     unreadable: tuple[int, ...] = ()
+    is_later: bool = False
 
 
 def restore_everything(
@@ -96,10 +98,11 @@ def _restore(
     except ObjectNotFound:
         return RestoreOutcome(id, name, missing=True)
     try:
-        found = Restorer(backup, files, index).restore(point, data / RESTORE_FOLDER / id, id, secrets.token_hex(16))
+        folder = data / RESTORE_FOLDER / id
+        found = Restorer(backup, files, index).restore(point, folder, id, secrets.token_hex(16), or_oldest=True)
     except (ShareliteError, Damaged) as problem:
         return RestoreOutcome(id, name, problem=str(problem))
-    return RestoreOutcome(id, name, found.version, unreadable=found.unreadable)
+    return RestoreOutcome(id, name, found.version, unreadable=found.unreadable, is_later=found.is_later)
 
 
 def _read_index(backup: ObjectStore, project: str) -> BackupIndex:

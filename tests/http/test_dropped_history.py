@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from sharelite.backup.backup_check import verify_restore
 from sharelite.backup.garbage_collection import sweep
 from sharelite.backup.project_restorer import Unrestorable, no_progress
 from sharelite.backup.restore_all import restore_everything
@@ -209,3 +210,31 @@ def test_everything_is_restored_after_the_catalog_dropped_its_history(tmp_path: 
         restored = HttpProject.existing(server, plan.id)
         wait_for_backup(backup, plan.id, restored.do(["i", "note", ["b"], {}]))
         assert restored.rows(NOTES) == [["a", "one"], ["b", None]]
+
+
+def test_restoring_everything_to_a_dropped_time_gives_the_oldest_version(tmp_path: Path) -> None:  # H17
+    address = str(tmp_path / "backup")
+    with ServerThread(tmp_path / "data", backup=address, backup_policy=BACKUP) as server:
+        plan = HttpProject(server, contract())
+        then = time.time_ns() // 1_000_000
+        wait_for(lambda: time.time_ns() // 1_000_000 > then)
+        for text in ("one", "two", "three"):
+            plan.do(["s", "note", ["a"], {"text": text}])
+        drop(server, plan, 3)
+    (outcome,) = restore_everything(open_backup(address), Files(), tmp_path / "restored", then, no_progress)
+    assert (outcome.problem, outcome.version, outcome.is_later) == ("", 3, True)
+    with ServerThread(tmp_path / "restored") as server:
+        assert HttpProject.existing(server, plan.id).rows(NOTES) == [["a", "two"]]
+
+
+def test_the_backup_keeps_the_newest_base_when_it_is_swept(
+    server: ServerThread, plan: HttpProject, tmp_path: Path
+) -> None:  # H17
+    backup = open_backup(str(server.app.settings.backup))
+    drop(server, plan, 2)
+    drop(server, plan, 3)
+    wait_for(lambda: sweep(backup, BACKUP))
+    index = backup_index(backup, plan.id)
+    assert index is not None and verify_restore(backup, index, tmp_path, no_progress) == []
+    restore(server, plan, version=3, replace=True).raise_for_status()
+    assert plan.rows(NOTES) == [["a", "two"]]

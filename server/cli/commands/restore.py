@@ -184,6 +184,9 @@ def _print_report(data: Path, done: list[RestoreOutcome]) -> None:
             out.print(f"[bold red]{escape(each.name)}[/]: {escape(each.problem)}")
         else:
             click.echo(f"restored {each.name} at version {each.version} ({each.id})")
+            if each.is_later:
+                why = "its earlier history was dropped, so this is the oldest version that remains"
+                out.print(f"[bold yellow]{escape(each.name)}[/] is newer than the requested time: {why}")
     restored = sum(not (each.missing or each.problem) for each in done)
     out.print(f"[bold]{restored}[/] of {len(done)} projects restored; next: `sharelite serve {escape(str(data))}`")
     if any(each.problem for each in done):
