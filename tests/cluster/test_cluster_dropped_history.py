@@ -13,6 +13,8 @@ from sharelite.config import BackupPolicy
 from sharelite.replication import file_copies
 from sharelite.storage.folder_store import open_backup
 from tests.support.backup_stores import backup_index
+from tests.support.cluster_processes import cluster_processes
+from tests.support.cluster_workload import Workload, wait_until_converged
 from tests.support.http_project import HttpProject
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.markers import files_with, is_erased, sweep_chunks
@@ -124,3 +126,29 @@ def test_a_node_catches_up_with_a_catalog_that_dropped_its_history(
     wait_for(lambda: is_erased(cluster.folder / "c", CATALOG_ID))
     assert files_with(MARKER, cluster.folder) == []
     assert rows(cluster, "c", cluster["c"].project()) == []
+
+
+def test_real_nodes_that_are_killed_after_a_cut_keep_every_write(tmp_path: Path) -> None:  # H15, K1
+    with cluster_processes(tmp_path) as cluster:
+        workload = Workload(cluster, writers=1)
+        workload.listeners.clear()  # they expect the whole history
+        path = f"/v1/projects/{workload.project}"
+        with workload.running():
+            workload.wait_for_acks(5)
+            leader = cluster.leader()
+            behind = next(node for node in cluster.running() if node is not leader)
+            behind.kill()
+            workload.wait_for_acks(5)
+            wait_for(lambda: cluster.leader().request("DELETE", f"{path}/history?before=8")[0] == 200)
+            leader.kill()
+            cluster.start(leader.name, behind.name)
+            workload.wait_for_acks(5)
+        wait_for(lambda: all(is_erased(node.data, workload.project) for node in cluster.running()))
+        wait_until_converged(cluster)
+        query = f"{path}/commits?level=strict&limit=1000&after=8"
+        first, *others = [node.request("GET", query)[1]["commits"] for node in cluster.running()]
+        assert others == [first, first]
+        (writer,) = workload.writers
+        kept = {counter: version for counter, version in writer.acked.items() if version > 8}
+        logged = {commit["id"][1]: commit["v"] for commit in first if "id" in commit}
+        assert kept and kept.items() <= logged.items()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import random
 import shutil
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -186,3 +187,37 @@ def test_dropping_history_continues_after_the_process_is_killed(
         assert Verifier(data, lambda *_: None).run(replay=True) == [], f"after step {step}"
         shutil.rmtree(data)
     assert first == 5 and step > 12, f"only {step} steps"
+
+
+@pytest.mark.parametrize("stride", [13, pytest.param(1, marks=pytest.mark.long)])
+def test_dropping_history_continues_after_the_disk_was_full(before: Path, tmp_path: Path, stride: int) -> None:  # H15
+    async def scenario(catalog: Catalog, snapshot_stores: SnapshotStores) -> None:
+        id = catalog.projects.resolve("Rome").id
+        async with catalog.hold(id) as project:
+            await project.mutate(edit(update("note", "a", text="zq7marker")))
+            await project.mutate(edit(update("note", "a", text="clean")))
+            steps.count = 0
+            steps.at = step
+            with suppress(ShareliteError, OSError):
+                await project.history.drop(5)
+                await project.history.erase_dropped()
+            steps.recover()
+        async with catalog.hold(id) as project:
+            assert (await project.mutate(edit(insert("note", "c")))).version == 6
+            await project.history.drop(5)
+            await project.history.erase_dropped()
+        assert (await rows(catalog, id))[1]["note", ("a",)] == {"text": "clean"}
+        sweep_chunks(snapshot_stores, data)
+
+    step = random.randrange(1 - stride, 1)
+    hit = True
+    while hit:
+        step += stride
+        data = shutil.copytree(before, tmp_path / str(step))
+        steps = Steps(fault="full")
+        run(data, scenario, FaultyFiles(steps))
+        hit = steps.hit
+        assert files_with("zq7marker", data) == [], f"after step {step}"
+        assert Verifier(data, lambda *_: None).run(replay=True) == [], f"after step {step}"
+        shutil.rmtree(data)
+    assert step > 12, f"only {step} steps"

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import random
 import shutil
+from contextlib import closing
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -15,7 +17,7 @@ from sharelite.common.model import Mutation, Outcome
 from sharelite.storage.project_databases import ProjectDatabases
 from sharelite.sync.log import project_log as logs
 from tests.support.pipeline_internals import PipelineInternals
-from tests.support.recording_disk import DiskFiles, DiskState, files_after_power_loss, write_files
+from tests.support.recording_disk import DiskFiles, DiskState, Step, files_after_power_loss, write_files
 from tests.support.write_pipelines import (
     PROJECT,
     Client,
@@ -28,6 +30,7 @@ from tests.support.write_pipelines import (
     update,
 )
 from tests.support.write_pipelines import put as upsert
+from tests.unit.project.test_project import open_project
 
 
 class Ack(NamedTuple):
@@ -130,3 +133,46 @@ def test_the_check_detects_a_disk_that_ignores_syncs(workload: Workload, tmp_pat
         except (AssertionError, Damaged, NotFound, apsw.Error):
             return
     pytest.fail("50 power losses on a disk that ignores syncs went undetected")
+
+
+class FilesWithBases(DiskFiles):
+    """Also records the bases that a child process has written."""
+
+    def sync(self, path: Path) -> None:
+        if path.suffix == ".new":
+            self.disk.note(Step("make", str(path), 0, path.read_bytes()))
+        super().sync(path)
+
+    def move(self, source: Path, target: Path) -> None:
+        self.disk.note(Step("rename", str(source), 0, str(target).encode()))
+        super().move(source, target)
+
+
+def test_a_power_loss_while_history_is_dropped_loses_nothing_else(tmp_path: Path) -> None:  # L1, H15
+    folder = tmp_path / "project"
+    folder.mkdir()
+    files = FilesWithBases("dropping-history")
+    steps = files.disk.steps
+
+    async def drop_twice() -> tuple[int, int]:
+        async with open_project(folder, files=ProjectDatabases(files, folder, PROJECT)) as (project, ann):
+            for key in "abcd":
+                await project.mutate(ann.mutation(upsert("note", key)))
+            started = len(steps)
+            for version in (3, 4):
+                await project.history.drop(version)
+                await project.history.erase_dropped()
+            return started, row_digest(folder)
+
+    started, expected = asyncio.run(drop_twice())
+    rng = random.Random(0)
+    for moment in sorted(rng.choices(range(started, len(steps) + 1), k=100)):
+        left = tmp_path / "left"
+        write_files(files_after_power_loss(steps[:moment], rng), folder, left)
+        for _ in ("as it is", "without data.db"):
+            with closing(reopen_pipeline(left)) as pipeline:
+                assert (pipeline.position.version, row_digest(left)) == (5, expected), f"after step {moment}"
+                assert not list(left.glob("data.db.damaged*")), f"after step {moment}"
+            for path in left.glob("data.db*"):
+                path.unlink()
+        shutil.rmtree(left)

@@ -25,6 +25,7 @@ from sharelite.schema.contract import Contract
 from sharelite.schema.contract_inference import empty_contract
 from sharelite.sql import sql_requests
 from sharelite.sql.sql_requests import SqlRequest
+from sharelite.storage.project_databases import ProjectDatabases
 from tests.support.in_process_workers import workers_on
 from tests.support.write_pipelines import SCENE, Client, databases, insert, new_pipeline, publisher, put, update
 
@@ -33,10 +34,13 @@ T = TypeVar("T")
 
 @asynccontextmanager
 async def open_project(
-    folder: Path, replicator: Replicator | None = None, contract: dict[str, Any] = SCENE
+    folder: Path,
+    replicator: Replicator | None = None,
+    contract: dict[str, Any] = SCENE,
+    files: ProjectDatabases | None = None,
 ) -> AsyncIterator[tuple[Project, Client]]:
     pool = ThreadPoolExecutor(4)
-    files = databases(folder)
+    files = files or databases(folder)
     pipeline = new_pipeline(folder, contract, files=files, replicator=replicator)
     project = Project(
         pipeline, files, workers_on(pool), Contract.parse(contract), publisher(pipeline, files, folder), NoReplication()
