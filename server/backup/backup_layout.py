@@ -50,10 +50,12 @@ class StoredSnapshot(Struct, frozen=True):
 
 class StoredStart(Struct, frozen=True):
     """The start record of a log whose history was dropped. It stands for the entries up to `seq`; `version` is the one
-    after them. `files` names the objects that list the chunks of its base and its carryover."""
+    after them, and `base_version` that of the cut. `files` names the objects that list the chunks of its base and its
+    carryover."""
 
     seq: int
     version: int
+    base_version: int
     record: bytes
     files: tuple[str, ...]
 
@@ -152,6 +154,11 @@ class ChunkList(Struct, frozen=True):
 def start_seq(log: BackupIndex | FormerLog) -> int:
     """The last entry that was dropped from a log; 0 if it has all of them."""
     return 0 if log.start is None else log.start.seq
+
+
+def start_version(log: BackupIndex | FormerLog) -> int:
+    """The last version whose commit was dropped from a log; 0 if it has all of them."""
+    return 0 if log.start is None else log.start.base_version
 
 
 def index_key(project: str) -> str:

@@ -97,7 +97,7 @@ class BackupScheduler(LogFollower):
         if last is None or opened is None or record != last.record or project in self._changed_members:
             return True
         report = last.report
-        is_behind = report.seq < opened.position.seq or report.start_seq < opened.history.start_seq
+        is_behind = report.seq < opened.position.seq or report.start_version < opened.history.start_version
         return is_behind or self._has_newer_snapshot(project, report)
 
     def resume(self) -> Iterable[str]:

@@ -34,7 +34,7 @@ from ..storage.project_databases import HISTORY_LOST_MARKER
 from ..storage.snapshots.chunk_store import ChunkStore
 from ..storage.snapshots.manifest import CHUNK, Manifest, SnapshotHash, read_manifest
 from ..storage.snapshots.snapshot_store import BASE_SNAPSHOT
-from ..sync.log import digests
+from ..sync.log import digests, log_entry
 from ..sync.log.apply_changes import POSITION, describe_file_error
 from ..sync.log.dropped_history import read_cut, read_start
 from ..sync.log.log_entry import LogRecord
@@ -66,6 +66,7 @@ from .backup_layout import (
     segment_key,
     snapshot_key,
     start_seq,
+    start_version,
 )
 from .backup_retention import expired_snapshots, retained_logs
 from .log_segments import PAGE_BYTES, LogRow, follows, pack, segments_to_merge
@@ -110,7 +111,7 @@ class UploadReport(Struct, frozen=True):
     seq: int
     version: int
     snapshot: int
-    start_seq: int = 0
+    start_version: int = 0
 
 
 class BackupConflict(ObjectStoreError):
@@ -177,7 +178,7 @@ class Uploader:
             write = partial(self._write, found=found, check=check)
             if start is None:
                 index = self._upload_base(task, index, reader)
-            elif start.seq > start_seq(index):
+            elif log_entry.decode(start.body).base_version > start_version(index):
                 index = self._upload_start(task, index, reader, start, start.seq if cut is None else cut.decided)
             index = self._upload_log(task, index, reader, end.seq, write)
             index = replace(index, updated=last_commit_time(reader))
@@ -276,6 +277,7 @@ class Uploader:
         """Begin the log with a start record, and release every object that may contain dropped history. `clean_seq`:
         the first entry whose snapshot has no remains of it."""
         assert start.version is not None, "a start record is complete"
+        base_version = log_entry.decode(start.body).base_version
         files = tuple([self._put_base(task, base) for base in bases_of(start.kind, start.body)])
         log = [segment for segment in index.log if segment.last > start.seq]
         if log and log[0].first <= start.seq:
@@ -285,11 +287,11 @@ class Uploader:
             index = replace(index, seq=start.seq, version=start.version, digest=digest)
         return replace(
             index,
-            start=StoredStart(start.seq, start.version, start.body, files),
+            start=StoredStart(start.seq, start.version, base_version, start.body, files),
             base=None,
             log=tuple(log),
             snapshots=tuple(each for each in index.snapshots if each.seq >= max(start.seq, clean_seq)),
-            former=tuple(each for each in index.former if start_seq(each) >= start.seq),
+            former=tuple(each for each in index.former if start_version(each) >= base_version),
         )
 
     def _put_base(self, task: UploadTask, base: Base) -> str:
@@ -420,8 +422,8 @@ def _is_ahead(stored: BackupIndex, index: BackupIndex) -> bool:
     """Whether a stored index has anything that the other one lacks."""
     if stored.epoch != index.epoch:
         return index.epoch in {former.epoch for former in stored.former}
-    if start_seq(stored) != start_seq(index):
-        return start_seq(stored) > start_seq(index) or stored.seq > index.seq
+    if start_version(stored) != start_version(index):
+        return start_version(stored) > start_version(index) or stored.seq > index.seq
     newest, own = (each.snapshots[-1].seq if each.snapshots else 0 for each in (stored, index))
     return stored.seq > index.seq or newest > own
 
@@ -453,7 +455,7 @@ def _read_rows(reader: apsw.Connection, after: int, last: int, max_bytes: int | 
 
 def _report(index: BackupIndex) -> UploadReport:
     snapshot = index.snapshots[-1].version if index.snapshots else 0
-    return UploadReport(index.seq, index.version, snapshot, start_seq(index))
+    return UploadReport(index.seq, index.version, snapshot, start_version(index))
 
 
 def _now() -> int:

@@ -14,7 +14,16 @@ import apsw
 from msgspec import Struct
 
 from ..cluster.single_node import PendingReplication, ReplicationResult
-from ..common.errors import DiskFull, MutationOutcomeUnknown, NotLeading, NotProcessed, OverQuota, Rejected, Unavailable
+from ..common.errors import (
+    DiskFull,
+    MutationOutcomeUnknown,
+    NotLeading,
+    NotProcessed,
+    OverQuota,
+    RateLimited,
+    Rejected,
+    Unavailable,
+)
 from ..common.model import Base, Commit, EncodedCommit, MergeSource, Mutation, NamedVersion, Outcome
 from ..common.sqlite_errors import is_damage
 from ..processes.budget import Reservation
@@ -22,7 +31,7 @@ from ..schema.contract import Contract
 from ..storage.disk_errors import disk_errors_explained
 from ..storage.project_databases import ProjectDatabases
 from ..sync import wire_format
-from ..sync.history.log_start import last_entry_to_drop
+from ..sync.history.log_start import last_entry_to_drop, seconds_until_next_cut
 from ..sync.log.apply_changes import describe_file_error
 from ..sync.log.log_entry import Cut, LogEntry, LogRecord, PreparedEntry, encode
 from ..sync.log.project_log import LogPosition, ProjectLog, with_digest
@@ -315,6 +324,11 @@ class WritePipeline:
         return self._log.start_seq
 
     @property
+    def start_version(self) -> int:
+        """The last version whose commit was removed from this node's log; 0 if it has all of them."""
+        return self._log.start_version
+
+    @property
     def cut(self) -> Cut | None:
         """The newest decision to drop history."""
         return self._log.cut
@@ -322,15 +336,18 @@ class WritePipeline:
     @property
     def needs_erasing(self) -> bool:
         """Whether the files of this node may still contain dropped history."""
-        return self._databases.is_erasing or (self.cut is not None and self.cut.seq > self.start_seq)
+        return self._databases.is_erasing or self.dropped_version > self.start_version
 
     def drop_history(self, version: int) -> None:
-        """Decide to drop the commits up to a version, unless that is decided already. Raises what `append` raises."""
+        """Decide to drop the commits up to a version, unless that is decided already. Raises RateLimited and what
+        `append` raises."""
         if version <= max(1, self.dropped_version):
             return
         if not self._databases.has_space_to_erase():  # every write would wait until data.db can be rewritten
             raise Unavailable("the server's disk has too little free space to rewrite the project's files", 60.0)
         with closing(self._databases.log_reader()) as reader:
+            if wait := seconds_until_next_cut(reader, self._databases.stored_bytes(), now()):
+                raise RateLimited("requests to drop this project's history, each of which rewrites its files", wait)
             seq = last_entry_to_drop(reader, version)
         with disk_errors_explained(self._databases.log_path.parent):
             self._files.mark_erasing()

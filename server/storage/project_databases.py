@@ -5,7 +5,9 @@ from __future__ import annotations
 import errno
 import json
 import logging
+import os
 import shutil
+import tempfile
 import time
 from collections.abc import Collection, Iterator
 from contextlib import ExitStack, closing, contextmanager
@@ -170,8 +172,12 @@ class ProjectDatabases:
             self.is_erasing = True
 
     def has_space_to_erase(self) -> bool:
-        """Whether the disk has room for a new base, and for rewriting both files."""
-        return shutil.disk_usage(self.log_path.parent).free > 3 * self.size() + 2 * self.log_path.stat().st_size
+        """Whether the disk has room for a new base, and for rewriting both files. VACUUM also puts a copy of each
+        into the temporary folder, which may be on another disk."""
+        data_bytes = self.size()
+        log_bytes = self.log_path.stat().st_size
+        has_temporary_space = shutil.disk_usage(_temporary_folder()).free > max(data_bytes, log_bytes)
+        return has_temporary_space and shutil.disk_usage(self.log_path.parent).free > 3 * data_bytes + 2 * log_bytes
 
     def add_base(self, path: Path, hash: str) -> None:
         """Move a new base into place, durably."""
@@ -397,3 +403,9 @@ class ProjectDatabases:
         assert self._writer is not None, "writer() comes first"
         frames, moved = self._writer.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_NOOP)
         return 0 if frames == moved else frames
+
+
+def _temporary_folder() -> str:
+    """Where SQLite puts temporary files (sqlite.org/tempfiles.html, section 5)."""
+    folders = (os.environ.get("SQLITE_TMPDIR"), os.environ.get("TMPDIR"), "/var/tmp")
+    return next((each for each in folders if each and os.access(each, os.W_OK)), None) or tempfile.gettempdir()

@@ -122,9 +122,9 @@ class History:
         return max(1, self.dropped_version)
 
     @property
-    def start_seq(self) -> int:
-        """The last entry that was removed from this node's log; 0 if it has all of them."""
-        return self._pipeline.start_seq
+    def start_version(self) -> int:
+        """The last version whose commit was removed from this node's log; 0 if it has all of them."""
+        return self._pipeline.start_version
 
     @property
     def needs_erasing(self) -> bool:
@@ -161,16 +161,16 @@ class History:
             if 0 < project.snapshots.newest_version < self.dropped_version:  # clients cannot continue from that one
                 await project.snapshot()
             cut = pipeline.cut
-            if cut is not None and cut.seq > pipeline.start_seq:
+            if cut is not None and cut.version > pipeline.start_version:
                 record = await project.readers.run(self._publisher.past_snapshots.create_start, cut)
                 async with self._snapshot_lock, project.exclusive():
                     await project.run_exclusive(partial(pipeline.start_log_at, record))
-            start_seq = pipeline.start_seq
+            start_version = pipeline.start_version
             async with self._snapshot_lock:
                 await project.snapshots.retire_before_cut()
             await project.readers.delete_search()
             async with project.exclusive():
-                if (pipeline.cut, pipeline.start_seq) == (cut, start_seq):  # else more was dropped meanwhile
+                if (pipeline.cut, pipeline.start_version) == (cut, start_version):  # else more was dropped meanwhile
                     await project.run_exclusive(pipeline.erase_remains)
             project.report_change()
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from contextlib import closing
+from math import ceil
 from pathlib import Path
 from typing import Any
 
@@ -11,7 +12,15 @@ import apsw
 
 from ...common.model import Base, EncodedCommit, MergeSource
 from ..log import dropped_history
-from ..log.dropped_history import STATE_TABLES, copy_table, dropped_version, file_hash, open_carryover, read_start
+from ..log.dropped_history import (
+    STATE_TABLES,
+    copy_table,
+    dropped_version,
+    file_hash,
+    open_carryover,
+    read_cut,
+    read_start,
+)
 from ..log.log_entry import Cut, LogEntry, LogRecord, LogStart, decode, encode, entry_time, part_count
 from ..log.project_log import (
     BODY_AT,
@@ -37,12 +46,28 @@ SELECT seq, kind, body FROM entries WHERE version>=? AND kind!='lost' ORDER BY v
 #: Most cursors have the digest of the entry with the commit, or of a snapshot soon after it. Others get a reset.
 CURSOR_DIGESTS = "SELECT digest FROM entries WHERE version=? AND seq<=? ORDER BY seq LIMIT 64"
 VERSION_OF_ENTRY = "SELECT version FROM entries WHERE seq=?"
+#: Each cut copies the project several times on every node. So the next one must wait a second for each MiB, unless the
+#: project is small.
+CUT_BYTES_PER_SECOND = 1 << 20
+SMALL_PROJECT_BYTES = 8 << 20
 
 
 def last_entry_to_drop(log: apsw.Connection, version: int) -> int:
     """Return the seq of the last entry with this version, or else of the entry that contains its commit."""
     seq: Any = log.execute(LAST_ENTRY_OF_VERSION, (version,)).get
     return int(seq or log.execute(FIRST_ENTRY_FROM_VERSION, (version,)).get)
+
+
+def seconds_until_next_cut(log: apsw.Connection, size: int, now: int) -> int:
+    """Return how long a project of `size` bytes must still wait after its last cut. `now` is in ms since 1970."""
+    cut = read_cut(log)
+    if cut is None or size < SMALL_PROJECT_BYTES:
+        return 0
+    body: Any = log.execute(BODY_AT, (cut.decided,)).get
+    if not body:  # the entry was lost
+        return 0
+    elapsed = abs(now - entry_time(body)) / 1000  # a clock that was set back must not prolong the wait
+    return max(0, ceil(size / CUT_BYTES_PER_SECOND - elapsed))
 
 
 def commit_time(log: apsw.Connection, version: int) -> int | None:

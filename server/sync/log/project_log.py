@@ -158,8 +158,10 @@ class ProjectLog:
         #: The newest decision to drop history, and the last version whose commit was dropped (0: none).
         self.cut = dropped_history.read_cut(self._connection)
         self.dropped_version = dropped_history.dropped_version(self._connection)
-        #: The seq of the start record; 0 if the log has all of its entries.
+        #: The seq of the start record, and the version of its base; 0 if the log has all of its entries. Two cuts
+        #: within one entry have the same seq, so only the version tells which start record is newer.
         self.start_seq = 0 if start is None else start.seq
+        self.start_version = 0 if start is None else decode(start.body).base_version
 
     def link(self, previous: bytes, body: bytes) -> bytes:
         """Return the log digest after one more entry."""
@@ -253,7 +255,7 @@ class ProjectLog:
         """
         entry = decode(record.body)
         assert entry.start is not None and record.version is not None, "it is a start record"
-        if record.seq <= self.start_seq:
+        if entry.base_version <= self.start_version:
             return
         is_behind = self.position.seq < record.seq
         hash = entry.start.carryover.hash

@@ -41,7 +41,7 @@ class RecentChanges:
         except (EntryLost, HistoryDropped) as gone:
             self._changed_at = {}
             self._horizon = gone.version if isinstance(gone, EntryLost) else gone.first
-            return True
+            return self.touched(table, key, since, version)  # the gap may be before `since`
 
     def trim(self) -> None:
         """Limit the cache. Call this between batches."""

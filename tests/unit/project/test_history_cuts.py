@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
 from contextlib import closing
 from pathlib import Path
 
 import pytest
 
-from sharelite.common.model import Edit, EncodedCommit, Mutation
+from sharelite.common.errors import RateLimited, Unavailable
+from sharelite.common.model import Edit, EncodedCommit, Expectation, Mutation
 from sharelite.pipeline.log_rebuild import rebuild_log
 from sharelite.project.project import Project
 from sharelite.sync.log.log_entry import PART_BYTES
@@ -57,6 +59,69 @@ def test_a_cut_within_an_entry_keeps_its_later_commits(tmp_path: Path, size: int
 
     asyncio.run(scenario())
     assert rebuilt_rows(tmp_path, "SELECT id FROM note ORDER BY id") == [("b",), ("c",)]
+
+
+def test_a_second_cut_within_the_same_entry_is_erased_too(tmp_path: Path) -> None:  # H15
+    async def scenario() -> None:
+        async with open_project(tmp_path, contract=NOTES) as (project, _):
+            edits = [put("note", "a"), put("note", "b", body=MARKER), delete("note", "b"), put("note", "c")]
+            await asyncio.gather(*[project.mutate(Mutation("ann", Edit((edit,)))) for edit in edits])
+            assert len({commit.digest for commit in await project.commits(1)}) == 1
+            await drop(project, 3)
+            await drop(project, 4)
+            assert files_with(MARKER, tmp_path) == []
+
+    asyncio.run(scenario())
+    assert rebuilt_rows(tmp_path, "SELECT id FROM note ORDER BY id") == [("a",), ("c",)]
+
+
+def test_an_expectation_since_a_kept_version_holds(tmp_path: Path) -> None:  # H16, M10
+    async def scenario() -> None:
+        async with open_project(tmp_path, contract=NOTES) as (project, ann):
+
+            async def write_if_unchanged(key: str, since: int) -> str:
+                unchanged = Expectation("since", "note", (key,), {}, since)
+                return (await project.mutate(ann.mutation(put("note", key), expect=(unchanged,)))).kind
+
+            assert [await write_if_unchanged(key, 1) for key in "abc"] == ["committed"] * 3
+            await drop(project, 4)
+            assert await write_if_unchanged("d", 4) == "committed"
+            assert await write_if_unchanged("c", 3) == "rejected"
+
+    asyncio.run(scenario())
+
+
+def test_a_large_project_is_not_rewritten_after_every_commit(tmp_path: Path) -> None:  # H21
+    async def scenario() -> None:
+        async with open_project(tmp_path, contract=NOTES) as (project, ann):
+            for key in "abcdef":
+                await project.mutate(ann.mutation(put("note", key, contract_hash=key * 1_000_000)))
+            await project.history.drop(3)
+            with pytest.raises(RateLimited):
+                await project.history.drop(4)
+            await project.history.drop(3)
+            assert project.history.first_version == 3
+
+    asyncio.run(scenario())
+
+
+@pytest.mark.parametrize("full", ["data", "temporary"])
+def test_nothing_is_dropped_without_space_to_rewrite_the_files(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, full: str
+) -> None:  # H14
+    usage = shutil.disk_usage(tmp_path)
+    folder = tmp_path if full == "data" else tmp_path.parent
+    monkeypatch.setenv("SQLITE_TMPDIR", str(tmp_path.parent))
+    monkeypatch.setattr(shutil, "disk_usage", lambda path: usage._replace(free=0) if Path(path) == folder else usage)
+
+    async def scenario() -> None:
+        async with open_project(tmp_path, contract=NOTES) as (project, ann):
+            await project.mutate(ann.mutation(put("note", "a")))
+            with pytest.raises(Unavailable, match="free space"):
+                await project.history.drop(2)
+            assert project.history.first_version == 1
+
+    asyncio.run(scenario())
 
 
 def test_later_commits_keep_the_pieces_that_they_share_with_dropped_ones(tmp_path: Path) -> None:  # H15, Y7
