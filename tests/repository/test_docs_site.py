@@ -55,7 +55,7 @@ def test_llms_txt_leads_to_markdown_pages() -> None:
 
 
 def test_the_references_have_every_route_and_command() -> None:
-    routes = {f"### {route.method} {route.path}" for route in all_routes() if isinstance(route, ApiRoute)}
+    routes = {f"### {route.method} {route.path_format}" for route in all_routes() if isinstance(route, ApiRoute)}
     assert routes <= set((SITE / "http.md").read_text("utf-8").splitlines())
     commands = {"### sharelite history rollback", *(f"## sharelite {name}" for name in COMMANDS)}
     assert commands <= set((SITE / "commands.md").read_text("utf-8").splitlines())
