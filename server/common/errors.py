@@ -223,6 +223,16 @@ class Forbidden(ShareliteError):
         self.message = f"this requires the role {needed}; you have {role or 'no role'}"
 
 
+class LoginRequired(Forbidden):
+    def __init__(self) -> None:
+        self.message = "this requires a login; a link opens only its own project"
+
+
+class OperatorRequired(Forbidden):
+    def __init__(self) -> None:
+        self.message = "only the operator can do this, with a token that has the claim `admin`"
+
+
 class CursorGone(ShareliteError):
     """The feed cannot resume from this cursor. Load the database again and continue from its version."""
 

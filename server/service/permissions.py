@@ -6,7 +6,7 @@ from enum import Enum
 from typing import Literal, NamedTuple
 
 from ..access.auth import RANK, Identity, Role, WorkspaceRole
-from ..common.errors import Forbidden, NotFound, Unauthenticated
+from ..common.errors import Forbidden, LoginRequired, NotFound, OperatorRequired, Unauthenticated
 from ..sql.sql_requests import SqlRequest
 
 #: The roles in a workspace that allow creating projects there.
@@ -105,7 +105,7 @@ def is_allowed(identity: Identity, action: ServerAction) -> bool:
 def require_action(identity: Identity, action: ServerAction) -> None:
     """Raises Forbidden."""
     if not is_allowed(identity, action):
-        raise Forbidden(action.role, None)
+        raise _forbidden(action, "member in a workspace", None)
 
 
 def is_allowed_in(identity: Identity, workspace: str, action: WorkspaceAction) -> bool:
@@ -121,7 +121,14 @@ def is_allowed_in(identity: Identity, workspace: str, action: WorkspaceAction) -
 def require_in(identity: Identity, workspace: str, action: WorkspaceAction) -> None:
     """Raises Forbidden."""
     if not is_allowed_in(identity, workspace, action):
-        raise Forbidden(f"{action.role} in the workspace {workspace!r}", identity.workspace_role(workspace))
+        raise _forbidden(action, f"{action.role} in the workspace {workspace!r}", identity.workspace_role(workspace))
+
+
+def _forbidden(action: ServerAction | WorkspaceAction, needed: str, role: WorkspaceRole | None) -> Forbidden:
+    """`user` and `admin` are no roles that a workspace could give, so their errors name none."""
+    if action.role == "user":
+        return LoginRequired()
+    return OperatorRequired() if action.role == "admin" else Forbidden(needed, role)
 
 
 def can_create_projects(identity: Identity) -> bool:
