@@ -32,7 +32,8 @@ class BackedUpProject(Struct):
     """The newest version and the newest snapshot in the backup, and why the project cannot be backed up."""
 
     id: str
-    name: str
+    workspace: str
+    title: str
     version: int | None
     snapshot: int | None
     problem: str | None
@@ -84,7 +85,14 @@ class OperatorAccess:
             report = reports.get(record.id)
             version, snapshot = (None, None) if report is None else (report.version, report.snapshot)
             projects.append(
-                BackedUpProject(record.id, record.label, version, snapshot, scheduler.problems.get(record.id))
+                BackedUpProject(
+                    record.id,
+                    record.workspace,
+                    record.shown_title,
+                    version,
+                    snapshot,
+                    scheduler.problems.get(record.id),
+                )
             )
         lag = asdict(_progress(backup))
         return BackupStatus(

@@ -12,7 +12,8 @@ from functools import cached_property, partial
 from typing import Any, Literal, NamedTuple
 
 from ..access.auth import Identity
-from ..catalog.catalog_records import ProjectRecord
+from ..catalog.catalog_records import MemberRecord, ProjectRecord
+from ..catalog.grant_registry import member_id
 from ..common.errors import Forbidden, NotFound, ShareliteError, Unauthenticated
 from ..common.model import ContractChange, Mutation, Outcome
 from ..common.names import DEFAULT_WORKSPACE
@@ -228,6 +229,20 @@ class ProjectAccess:
         to its content only."""
         grant = self.grant
         return grant is not None and grant.source in ("token", "member")
+
+    @property
+    def is_member(self) -> bool:
+        """Whether the caller has a role that is stored on the project, even if their token grants more."""
+        return self.identity.is_signed_in and self._member(self.identity.user) is not None
+
+    @property
+    def creator_name(self) -> str | None:
+        """The display name of the user who created the project, as long as they are a member."""
+        member = self._member(self.record.by)
+        return None if member is None else member.name
+
+    def _member(self, user: str) -> MemberRecord | None:
+        return self.services.catalog.grants.member(self.id, member_id(user))
 
     async def update(self, **changed: Any) -> None:
         """See `Catalog.update`. A name also needs the right to create projects in the workspace; otherwise an invited

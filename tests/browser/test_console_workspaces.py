@@ -22,6 +22,7 @@ USERS = {
     "ada": Identity("ada", admin=True),
     "olga": Identity("olga", {"acme": "owner", "lab": "member"}, name="Olga Berg"),
     "max": Identity("max", {"acme": "member"}),
+    "pia": Identity("pia"),
 }
 
 
@@ -170,3 +171,41 @@ def test_a_member_sees_only_shared_and_own_projects(site: Site, tmp_path: Path) 
     expect(button(page, "Share")).to_be_visible()
     follow(page, "Server")
     expect(page.locator("h2")).to_have_text(["Workspaces", "Contracts"])
+
+
+def test_a_member_sees_display_names_and_leaves_a_project(site: Site) -> None:  # N9
+    olga = {"authorization": "Bearer olga"}
+    created = site.server.http.post("/v1/workspaces/acme/projects", json={"title": "Ideas"}, headers=olga)
+    project = created.json()["id"]
+    site.server.http.put(f"/v1/projects/{project}/members/max", json={"role": "reader"}).raise_for_status()
+    with site.server.open(project, "olga"):
+        page = site.sign_in("max")
+        expect(page.get_by_role("row", name="Ideas")).to_contain_text("by Olga Berg")
+        expect(page.locator(".avatars").get_by_title("Olga Berg")).to_be_visible()
+    follow(page, "Ideas", "Settings")
+    button(page, "Leave").click()
+    submit(page)
+    expect(page.get_by_text("No projects yet")).to_be_visible()
+    assert [member["user"] for member in site.get(f"projects/{project}/members")["members"]] == ["olga"]
+
+
+def test_a_user_without_roles_works_in_their_personal_workspace(tmp_path: Path, open_window: Open) -> None:  # N4
+    expect.set_options(timeout=TIMEOUT)
+    app = create_app(tmp_path / "data", authenticate=authenticate, personal_workspaces=True)
+    with ServerThread(tmp_path / "data", app, token="ada") as server:
+        page = Site(server, open_window, "").sign_in("pia")
+        expect(page.locator("aside a")).to_have_text(["All projects", "Personal"])
+        button(page, "New project").click()
+        page.get_by_label("Title", exact=True).fill("Diary")
+        submit(page)
+        expect(page).to_have_title("Diary · Sharelite")
+        follow(page, "Personal")
+        expect(page.locator(".projects a")).to_have_text(["Diary"])
+        follow(page, "Settings")
+        expect(page.get_by_role("meter", name="Projects", exact=True)).to_have_attribute(
+            "aria-valuetext", "1 of 10,000"
+        )
+        button(page, "Delete").click()
+        page.get_by_label("to confirm").fill("Personal")
+        submit(page)
+        expect(page.get_by_text("No projects yet")).to_be_visible()

@@ -58,7 +58,8 @@ def test_commits_and_snapshots_are_backed_up_automatically(server: ServerThread)
     assert (there.name, there.log[0].first, there.log[-1].last) == ("Plan A", 1, there.seq)
     wait_for(lambda: server.http.get("/readyz").json()["backup"]["waiting"] == 0)
     status = server.http.get("/v1/backup").json()["projects"]
-    assert {"id": project, "name": "Plan A", "version": 2, "snapshot": 2, "problem": None} in status
+    described = {"id": project, "workspace": "default", "title": "Plan A"}
+    assert {**described, "version": 2, "snapshot": 2, "problem": None} in status
 
 
 def test_a_database_can_be_assembled_from_backup_files_alone(server: ServerThread, tmp_path: Path) -> None:  # A10
@@ -73,8 +74,12 @@ def test_a_database_can_be_assembled_from_backup_files_alone(server: ServerThrea
     for former in range(9):  # former projects with the same name
         (tmp_path / index_key(str(former))).parent.mkdir()
         (tmp_path / index_key(str(former))).write_text(json.dumps(deleted))
+    foreign = {**deleted, "workspace": "globex", "deleted": None, "snapshots": [{"name": "of another customer"}]}
+    for other in "abcdefghi":
+        (tmp_path / index_key(other)).parent.mkdir()
+        (tmp_path / index_key(other)).write_text(json.dumps(foreign))
     script = Path(__file__).resolve().parents[2] / "examples" / "restore_snapshot.py"
-    subprocess.run([sys.executable, script, tmp_path, "Plan B", tmp_path / "plan.db"], check=True)
+    subprocess.run([sys.executable, script, tmp_path, "default/Plan B", tmp_path / "plan.db"], check=True)
     with closing(sqlite3.connect(tmp_path / "plan.db")) as database:
         assert database.execute("SELECT id, text FROM note").fetchall() == [("a", "one")]
 

@@ -83,5 +83,12 @@ def test_presence_and_signals_have_the_name(server: ServerThread) -> None:  # H1
     assert_presence_and_signals_have_the_name(server, server)
 
 
+def test_a_project_has_the_names_of_its_creator_and_of_who_is_online(server: ServerThread) -> None:  # H18
+    project = Caller(server, "ada:acme:owner").create("acme")
+    with server.open(project, "bob:acme:reader"):
+        seen = Caller(server, "eve:acme:reader").do("GET", f"projects/{project}")
+    assert (seen["by"], seen["users"], seen["names"]) == ("ada", ["bob"], {"ada": "Ada", "bob": "Bob"})
+
+
 def test_the_name_from_any_login_is_short_and_printable() -> None:
     assert Identity("ada", name="A\nda\x00\ud800" + "!" * 500).name == "A da" + "!" * 96

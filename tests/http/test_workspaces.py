@@ -146,6 +146,13 @@ def test_a_public_project_shows_neither_its_name_nor_its_users(
     with server.open(project, "ada"):
         seen = eve.do("GET", f"projects/{project}")
     assert (seen["by"], seen["users"], eve.titles(f"workspaces/{acme}/projects?name=Show")) == (None, [], [])
+    assert (seen["names"], seen["member"]) == ({}, False)
+
+
+def test_a_denial_says_which_token_is_needed(server: ServerThread, ada: Caller, acme: str) -> None:
+    link = ada.do("POST", f"projects/{ada.create(acme)}/links", {"role": "reader"})["token"]
+    assert "requires a login" in Caller(server, link).send("GET", f"workspaces/{acme}/projects").text
+    assert "only the operator" in ada.send("PATCH", f"workspaces/{acme}", {"quotas": {"projects": 9}}).text
 
 
 def test_a_copy_of_a_template_is_private_and_cannot_be_merged(

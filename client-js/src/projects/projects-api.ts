@@ -40,9 +40,13 @@ export interface Project {
   by: string | null;
   /** Your role. */
   role: Role | null;
+  /** Whether you are a member, and can leave it. Otherwise your role comes from your token, a link or `public`. */
+  member: boolean;
   /** The number of open connections, and their users. */
   connections: number;
   users: string[];
+  /** The display names of `by` and `users`, as far as they are known. */
+  names: Record<string, string>;
   /** Why its files cannot be read. `version`, `size` and `updated` are then null. */
   problem: string | null;
   version: number | null;

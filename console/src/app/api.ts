@@ -4,7 +4,7 @@ import { useState } from 'react';
 import { createProjects, type Project, type Role, type ValidationError, type Value } from 'sharelite';
 import { decodeValue, encodeValue, NDJSON, readSqlLines, Real } from 'sharelite/tables';
 import { token } from './state';
-import { t } from './text';
+import { t, userLabel } from './text';
 
 export const SERVER = new URL('.', document.baseURI).href;
 const POLL_MS = 2000;
@@ -32,6 +32,10 @@ export interface User {
 export type ProjectInfo = Project & { role: Role };
 
 export const titleOf = ({ title }: { title: string }): string => title || t('Untitled');
+
+/** The display name of the project's creator, or of a user who is online. */
+export const nameIn = ({ names }: ProjectInfo, user: string): string =>
+  userLabel(user, Object.hasOwn(names, user) ? names[user] : undefined);
 
 export class ServerError extends Error {
   /** `status` is 0 if there was no response. */

@@ -178,6 +178,11 @@ export const chinese = {
   Snapshots: '快照',
   'Read-only SQLite files that the server publishes after changes. You can download any other version from the history.':
     '服务器在数据变更后发布的只读 SQLite 文件。其他版本可以在“历史”中下载。',
+  Leave: '退出',
+  'Leave project': '退出项目',
+  'Leave “{name}”?': '退出“{name}”？',
+  'This ends your membership and revokes the links that you created. Only an owner can add you again.':
+    '退出后你将不再是成员，你创建的链接也会被撤销。只有所有者才能重新添加你。',
   'Delete project': '删除项目',
   'Delete “{name}”?': '删除“{name}”？',
   'This deletes the project with its whole history and disconnects its users. It cannot be undone.':

@@ -178,7 +178,8 @@ function Properties({
               <td>{row.change !== 'deleted' && <ins>{show(column, row.new[column])}</ins>}</td>
               {authors && (
                 <td className="soft">
-                  {authors[column] && `${userLabel(authors[column].by)} · v${authors[column].version}`}
+                  {authors[column] &&
+                    `${userLabel(authors[column].by, authors[column].byName)} · v${authors[column].version}`}
                 </td>
               )}
             </tr>

@@ -105,7 +105,7 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
             )}
           </span>
           <div className="row tools">
-            <Avatars users={project.users} />
+            <Avatars project={project} />
             {partial && (
               <StoreProvider store={partial.store}>
                 <SyncStatus className="sync soft" language={clientLanguage} />

@@ -1,14 +1,14 @@
 import { useState } from 'react';
-import { download, projectsClient, titleOf, usePolled, useUser, type ProjectInfo } from '../app/api';
+import { download, nameIn, projectsClient, titleOf, usePolled, useUser, type ProjectInfo } from '../app/api';
 import { href, route } from '../app/route';
-import { formatBytes, formatList, formatTime, t, userLabel } from '../app/text';
+import { formatBytes, formatList, formatTime, t } from '../app/text';
 import { parseObject } from '../data/values';
 import { readTitleAndName, TitleAndName } from '../projects/projectFields';
 import { ActionButton } from '../ui/controls';
 import { ConfirmForm, DialogButton, Field, Form, type ReadField } from '../ui/Dialog';
 import { Icon } from '../ui/Icon';
 import { ErrorMessage } from '../ui/messages';
-import { canCreateIn, useWorkspaceLabel } from '../workspaces/workspaces';
+import { canCreateIn, roleIn, useWorkspaceLabel } from '../workspaces/workspaces';
 
 const EXPORTS = {
   db: 'Plain SQLite file',
@@ -57,14 +57,16 @@ export function SettingsPage({ project }: { project: ProjectInfo }) {
           <dt>{t('Access')}</dt>
           <dd>{t(project.public ? 'Anyone who knows its ID can read it' : 'Members, links and tokens')}</dd>
           <dt>{t('Created')}</dt>
-          <dd>{[formatTime(project.created), project.by].filter(Boolean).join(' · ')}</dd>
+          <dd>
+            {[formatTime(project.created), project.by && nameIn(project, project.by)].filter(Boolean).join(' · ')}
+          </dd>
           <dt>{t('Version')}</dt>
           <dd>{project.version?.toLocaleString()}</dd>
           <dt>{t('Size')}</dt>
           <dd>{project.size !== null && formatBytes(project.size)}</dd>
           <dt>{t('Online')}</dt>
           <dd>
-            {formatList(project.users.map((user) => userLabel(user)))}{' '}
+            {formatList(project.users.map((user) => nameIn(project, user)))}{' '}
             <span className="badge">{t('{n} connection|{n} connections', { n: project.connections })}</span>
           </dd>
           {metaText(project) && (
@@ -95,6 +97,7 @@ export function SettingsPage({ project }: { project: ProjectInfo }) {
         </div>
       </section>
       <Snapshots project={project} />
+      {project.member && <LeaveProject project={project} />}
       {isOwner && (
         <section className="card padded">
           <div className="row spread">
@@ -174,6 +177,34 @@ function EditProject({ project }: { project: ProjectInfo }) {
         )}
       </Field>
     </Form>
+  );
+}
+
+function LeaveProject({ project }: { project: ProjectInfo }) {
+  const me = useUser().data;
+  const user = me?.user;
+  // With another role in the workspace, the project would stay in the user's list.
+  if (!user || (roleIn(me, project.workspace) ?? 'member') !== 'member') return null;
+  const leave = async () => {
+    await projectsClient().members(project.id).remove(user);
+    // Not in `onSuccess`; see `DeleteProject`.
+    if (route.get().path[1] === project.id) location.assign('#/');
+  };
+  const effect = t(
+    'This ends your membership and revokes the links that you created. Only an owner can add you again.',
+  );
+  return (
+    <section className="card padded">
+      <div className="row spread">
+        <h2>{t('Leave project')}</h2>
+        <DialogButton className="danger" label={t('Leave')} title={t('Leave “{name}”?', { name: titleOf(project) })}>
+          <Form danger action={t('Leave')} onSubmit={leave}>
+            <p>{effect}</p>
+          </Form>
+        </DialogButton>
+      </div>
+      <p className="soft">{effect}</p>
+    </section>
   );
 }
 

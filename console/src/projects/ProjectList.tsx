@@ -1,5 +1,14 @@
 import { useState } from 'react';
-import { projectsClient, statusOf, titleOf, useContracts, useProjects, useUser, type ProjectInfo } from '../app/api';
+import {
+  projectsClient,
+  nameIn,
+  statusOf,
+  titleOf,
+  useContracts,
+  useProjects,
+  useUser,
+  type ProjectInfo,
+} from '../app/api';
 import { href, route, setQuery } from '../app/route';
 import { PageError } from '../app/SignIn';
 import { formatBytes, formatDate, formatTime, t } from '../app/text';
@@ -152,7 +161,7 @@ function ProjectRow({ project, workspace }: { project: ProjectInfo; workspace: s
   const details = [
     workspace,
     project.contract ?? t('own contract'),
-    project.by && t('by {user}', { user: project.by }),
+    project.by && t('by {user}', { user: nameIn(project, project.by) }),
   ];
   return (
     <tr>
@@ -164,7 +173,7 @@ function ProjectRow({ project, workspace }: { project: ProjectInfo; workspace: s
         </small>
       </td>
       <td>
-        <Avatars users={project.users} />
+        <Avatars project={project} />
       </td>
       <td className="number wide-only">{project.version?.toLocaleString()}</td>
       <td className="number wide-only">{project.size !== null && formatBytes(project.size)}</td>

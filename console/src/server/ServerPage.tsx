@@ -1,10 +1,11 @@
-import { statusOf, useContracts, usePolled, usePolledPages, useUser } from '../app/api';
+import { statusOf, titleOf, useContracts, usePolled, usePolledPages, useUser } from '../app/api';
+import { href } from '../app/route';
 import { PageError } from '../app/SignIn';
 import { t } from '../app/text';
 import { MoreButton } from '../ui/controls';
 import { ErrorMessage, Loading } from '../ui/messages';
 import { WorkspacesCard } from '../workspaces/WorkspaceList';
-import { useWorkspaces } from '../workspaces/workspaces';
+import { DEFAULT_WORKSPACE, useWorkspaces } from '../workspaces/workspaces';
 
 interface Member {
   node: string;
@@ -26,7 +27,14 @@ interface BackupStatus {
   waiting: number;
   failing: boolean;
   problem: string | null;
-  projects: { id: string; name: string; version: number | null; snapshot: number | null; problem: string | null }[];
+  projects: {
+    id: string;
+    workspace: string;
+    title: string;
+    version: number | null;
+    snapshot: number | null;
+    problem: string | null;
+  }[];
 }
 
 export function ServerPage() {
@@ -189,10 +197,11 @@ function Backup() {
               <tbody>
                 {pages
                   .flatMap(({ projects }) => projects)
-                  .map(({ id, name, version, snapshot, problem }) => (
+                  .map(({ id, workspace, title, version, snapshot, problem }) => (
                     <tr key={id}>
                       <td>
-                        {name}
+                        <a href={href(`projects/${id}`)}>{titleOf({ title })}</a>
+                        {workspace !== DEFAULT_WORKSPACE && <small className="soft">{workspace}</small>}
                         <small className="error">{problem}</small>
                       </td>
                       <td className="number">{version ?? '–'}</td>

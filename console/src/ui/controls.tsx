@@ -1,5 +1,6 @@
 import { useMutation, type UseInfiniteQueryResult } from '@tanstack/react-query';
 import { useEffect, useEffectEvent, useState, type ComponentProps } from 'react';
+import { nameIn, type ProjectInfo } from '../app/api';
 import { t, userLabel, type Message } from '../app/text';
 import { ErrorMessage, Loading, notifyError } from './messages';
 
@@ -99,11 +100,13 @@ export function Avatar({ user, name }: { user: string; name?: string }) {
   );
 }
 
-export function Avatars({ users }: { users: string[] }) {
+/** The users who are online. */
+export function Avatars({ project }: { project: ProjectInfo }) {
+  const { users } = project;
   return (
     <span className="avatars">
       {users.slice(0, 4).map((user) => (
-        <Avatar key={user} user={user} />
+        <Avatar key={user} user={user} name={nameIn(project, user)} />
       ))}
       {users.length > 4 && <small>+{users.length - 4}</small>}
     </span>

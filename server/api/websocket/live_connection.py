@@ -48,6 +48,7 @@ class LiveConnection:
         self.session = ClientSession(sockets.settings.limits, self._loop.time())
         #: Set when the client has been admitted.
         self.user = self.counted_as = ""
+        self.user_name: str | None = None
         self._access: ProjectAccess | None = None
         self.task: asyncio.Task[object] | None = None
         self._sockets = sockets

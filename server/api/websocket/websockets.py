@@ -55,10 +55,10 @@ class WebSockets:
             self._connections.discard(connection)
             self.metrics.sockets.dec()
 
-    def connected_users(self, project: str) -> list[str]:
-        """The users connected to a project, one entry for each connection."""
+    def connected_users(self, project: str) -> list[tuple[str, str | None]]:
+        """The users connected to a project with their display names, one entry for each connection."""
         room = self._rooms.get(project)
-        return sorted(connection.user for connection in room.connections) if room else []
+        return [(connection.user, connection.user_name) for connection in room.connections] if room else []
 
     def enter(self, connection: LiveConnection, project: Project, sender: Sender, client: str) -> ProjectRoom:
         """Add a connection to the room of its project. `client`: whose limit it counts towards. Raises RateLimited,
@@ -81,6 +81,7 @@ class WebSockets:
             self._close_if_empty(room)
             raise
         connection.user = sender.user
+        connection.user_name = sender.name
         connection.counted_as = client
         self._clients[client] = self._clients.get(client, 0) + 1
         return room

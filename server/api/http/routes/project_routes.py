@@ -34,8 +34,9 @@ routes = RouteList()
 class ProjectInfo(Struct):
     """A project. `title`: its name if it has no title of its own; `size`: bytes; `created`, `updated`: milliseconds
     since 1970; `connections`, `users`: open websockets and whose they are; `problem`: why the project is unreadable.
-    `outdated`: it uses an older version of its contract; `sharelite contract push` shows why. With a link, or because
-    the project is public, you do not get `by` and `users`."""
+    `outdated`: it uses an older version of its contract; `sharelite contract push` shows why. `member`: you are a
+    member, and can leave it. `names`: the display names of `by` and `users`, as far as they are known. With a link, or
+    because the project is public, you do not get `by`, `users` and `names`."""
 
     id: str
     workspace: str
@@ -47,8 +48,10 @@ class ProjectInfo(Struct):
     created: int
     by: str | None
     role: Role | None
+    member: bool
     connections: int
     users: list[str]
+    names: dict[str, str]
     problem: str | None = None
     version: int | None = None
     size: int | None = None
@@ -279,6 +282,7 @@ async def _info(call: RouteCall, project: ProjectAccess) -> ProjectInfo:
     grant = project.grant
     is_listed = project.is_listed
     users = call.server.sockets.connected_users(record.id)
+    named = [(record.by, project.creator_name), *users] if is_listed else []
     info = ProjectInfo(
         id=record.id,
         workspace=record.workspace,
@@ -290,8 +294,10 @@ async def _info(call: RouteCall, project: ProjectAccess) -> ProjectInfo:
         created=record.created,
         by=record.by if is_listed else None,
         role=None if grant is None else grant.role,
+        member=project.is_member,
         connections=len(users),
-        users=sorted(set(users)) if is_listed else [],
+        users=sorted({user for user, _ in users}) if is_listed else [],
+        names={user: name for user, name in named if name is not None},
     )
     try:
         summary, outdated = await project.status()
