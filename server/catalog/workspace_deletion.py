@@ -12,6 +12,7 @@ from itertools import islice
 from ..common.errors import Unavailable
 from ..common.model import Change
 from .catalog import Catalog
+from .catalog_records import QUOTA_COLUMNS
 from .log_follower import LogFollower, Schedule
 from .project_folders import CATALOG_ID
 
@@ -38,12 +39,12 @@ class WorkspaceDeletion(LogFollower):
         self._last_workspace = ""
         catalog.rows.on_change.append(self._on_row_change)
 
-    async def delete(self, workspace: str, by: str) -> None:
+    async def delete(self, workspace: str, by: str, *, with_quotas: bool) -> None:
         """Delete a workspace, if it exists, and wait until it is gone. Raises Unavailable if that takes long; the work
         continues."""
         workspaces = self._catalog.workspaces
         async with workspaces.lock(workspace):
-            await workspaces.update(workspace, by, deleting=True)
+            await workspaces.update(workspace, by, deleting=True, **dict.fromkeys(QUOTA_COLUMNS if with_quotas else ()))
         try:
             async with asyncio.timeout(WAIT_SECONDS):
                 while workspaces.get(workspace).deleting:

@@ -9,7 +9,7 @@ from weakref import WeakValueDictionary
 
 from ..common.errors import Conflict
 from ..common.model import Operation
-from .catalog_records import WorkspaceRecord
+from .catalog_records import QUOTA_COLUMNS, WorkspaceRecord
 from .catalog_rows import CachedTable, CatalogRows, WriteCatalog, to_record
 
 
@@ -54,9 +54,13 @@ class WorkspaceRegistry:
         return rows[0]["name"] if rows else None
 
     async def remove(self, name: str, by: str) -> None:
-        """Remove a workspace that has no projects, and the rows that cascade from it."""
+        """Remove a workspace that has no projects, and the rows that cascade from it. Its quotas remain."""
         async with self.lock(name):
-            await self._write(by, Operation("d", "workspace", (name,), {}))
+            operations = [Operation("d", "workspace", (name,), {})]
+            record = self.get(name)
+            if quotas := {key: quota for key in QUOTA_COLUMNS if (quota := getattr(record, key)) is not None}:
+                operations.append(workspace_operation(name, **quotas))
+            await self._write(by, *operations)
 
     def lock(self, name: str) -> asyncio.Lock:
         """Hold this from a check until the change of a workspace or its projects that depends on it. Only the leader

@@ -148,14 +148,16 @@ class WorkspaceAccess:
             self.require(WorkspaceAction.SET_QUOTAS)
         if not self.identity.admin:
             self._catalog.quotas.count_change(self.name)
-        await self._catalog.workspaces.update(self.name, self._user, **settings)
+        async with self._catalog.workspaces.lock(self.name):
+            await self._catalog.workspaces.update(self.name, self._user, **settings)
         logger.info("workspace updated", extra={"workspace": self.name, "user": self._user})
 
     async def delete(self) -> None:
-        """Delete the workspace with everything in it. Raises as `WorkspaceDeletion.delete`."""
+        """Delete the workspace with everything in it. Only the operator also removes its quotas; otherwise an owner
+        could escape them. Raises as `WorkspaceDeletion.delete`."""
         self.require(WorkspaceAction.DELETE)
         logger.info("deleting a workspace", extra={"workspace": self.name, "user": self._user})
-        await self.services.workspace_deletion.delete(self.name, self._user)
+        await self.services.workspace_deletion.delete(self.name, self._user, with_quotas=self.identity.admin)
 
     async def remove_member(self, user: str) -> None:
         """Remove a user from all projects, with the links and webhooks that they created."""

@@ -66,6 +66,21 @@ def test_only_the_operator_changes_quotas(ada: Tenant) -> None:  # W18
     assert Caller(ada.server, "root").do("PATCH", ada.path, {"quotas": None})["quotas"] == defaults
 
 
+def test_quotas_remain_if_an_owner_deletes_the_workspace(ada: Tenant) -> None:  # W18, L17
+    defaults = ada.do("GET", ada.path)["quotas"]
+    ada.add()
+    ada.do("PATCH", ada.path, {"retention_days": 7})
+    ada.do("POST", f"{ada.path}/webhooks", {"url": "https://hooks.example/a", "events": ["member.changed"]})
+    ada.limit(projects=0)
+    ada.do("DELETE", ada.path)
+    left = ada.do("GET", ada.path)
+    assert (left["quotas"], left["retention_days"], left["usage"]["projects"]) == ({**defaults, "projects": 0}, None, 0)
+    assert ada.do("GET", f"{ada.path}/webhooks")["webhooks"] == []
+    assert error(ada.send("POST", f"{ada.path}/projects", {})) == OVER_QUOTA
+    Caller(ada.server, "root").do("DELETE", ada.path)
+    assert ada.do("GET", ada.path)["quotas"] == defaults
+
+
 def test_a_single_team_has_no_quotas(server: ServerThread, tmp_path: Path) -> None:  # W18
     assert set(Caller(server, "root").do("GET", "workspaces/default")["quotas"].values()) == {None}
     with ServerThread(tmp_path / "data") as without_keys:
