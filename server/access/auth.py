@@ -85,6 +85,11 @@ class Identity(Struct, frozen=True):
     def is_expired(self) -> bool:
         return self.expires is not None and time.time() > self.expires + LEEWAY_SECONDS
 
+    @property
+    def remaining_seconds(self) -> float | None:
+        """The time until `is_expired`; None if it never expires."""
+        return None if self.expires is None else self.expires + LEEWAY_SECONDS - time.time()
+
     def project_role(self, project: str) -> Role | None:
         """The role that the token grants for this one project."""
         return self.projects.get(project) or ("reader" if self.edits.get(project) else None)

@@ -128,6 +128,10 @@ class SqlSession:
         project = await self._access.keep_open(ProjectAction.QUERY, self._stack)
         return project.version, project.epoch
 
+    @property
+    def identity(self) -> Identity:
+        return self._access.identity
+
     def check(self) -> ProjectRights:
         """Call this for every message: tokens expire, members are removed, and projects are deleted. An error ends the
         connection."""

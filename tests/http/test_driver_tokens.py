@@ -22,12 +22,13 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 import sharelite
-from sharelite.access.auth import LEEWAY_SECONDS
+from sharelite.access.auth import LEEWAY_SECONDS, Identity
 from sharelite.access.tokens import Grants, issue, load_keys
 from sharelite.sql.transaction_lease import LeaseTerms
 from tests.http.test_app import key_file
 from tests.support.driver_internals import lose_next_response
 from tests.support.server_thread import TIMEOUT, ServerThread
+from tests.support.waiting import wait_for
 from tests.support.write_pipelines import SCENE
 
 INSERT = "INSERT INTO note(id, text) VALUES (?, ?)"
@@ -270,6 +271,21 @@ def test_an_expired_token_is_renewed_by_the_callback(tmp_path: Path, monkeypatch
         engine.dispose()
         ann.close()
         bob.close()
+
+
+def test_an_idle_connection_ends_with_its_token_and_continues_with_the_next(tmp_path: Path) -> None:  # P8, D6
+    async def login(token: str | None, connection: object) -> Identity:
+        return Identity("ann", admin=True, expires=time.time() - LEEWAY_SECONDS + (1 if token == "short" else 600))
+
+    with ServerThread(tmp_path / "data", authenticate=login, token="long") as guarded:
+        project = guarded.http.post("/v1/projects", json={"contract": SCENE}).json()["id"]
+        tokens = ["long", "short"]
+        ann = sharelite.connect(f"sharelite://127.0.0.1:{guarded.port}/{project}", timeout=TIMEOUT, token=tokens.pop)
+        wait_for(lambda: guarded.http.get("/v1/workspaces/default").json()["usage"]["connections"] == 0)
+        with ann:
+            ann.execute(INSERT, ("a", "kept"))
+        assert (ann.execute("SELECT id FROM note").fetchall(), tokens) == ([("a",)], [])
+        ann.close()
 
 
 def test_after_a_fork_each_process_has_a_connection_of_its_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import time
 from contextlib import AsyncExitStack
 from functools import partial
 from typing import TYPE_CHECKING
@@ -17,7 +16,7 @@ import msgspec
 from msgspec import Raw
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
-from ...access.auth import LEEWAY_SECONDS, rate_limit_key
+from ...access.auth import rate_limit_key
 from ...common.errors import CursorGone, MutationOutcomeUnknown, ShareliteError
 from ...common.model import Outcome
 from ...service.download_access import DownloadAccess
@@ -183,9 +182,8 @@ class LiveConnection:
         try:
             identity = await services.authorizer.identify(action.token, self._websocket)
             self._access = access = await ProjectAccess.find(services, identity, self._id, ProjectAction.FOLLOW)
-            expires = None
-            if identity.expires is not None:
-                expires = self._loop.time() + identity.expires + LEEWAY_SECONDS - time.time()
+            remaining = identity.remaining_seconds
+            expires = None if remaining is None else self._loop.time() + remaining
             if action.after_hello:
                 await self._greet(access, expires)
             else:

@@ -16,7 +16,7 @@ from msgspec import Raw, Struct
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
 from ...access.auth import ANONYMOUS_IDENTITY, rate_limit_key
-from ...common.errors import BadRequest, RateLimited, ShareliteError, Unavailable
+from ...common.errors import BadRequest, RateLimited, ShareliteError, Unauthenticated, Unavailable
 from ...common.json_values import decoded_size
 from ...config import Settings
 from ...processes.budget import Reservation
@@ -198,7 +198,7 @@ class SqlConnection:
         try:
             session = await self._handshake()
             while True:
-                await self._handle_message(session, await self._next_message())
+                await self._handle_message(session, await self._next_request(session))
         except ShareliteError as problem:
             with suppress(WebSocketDisconnect, RuntimeError, TimeoutError):
                 await self._send_message("goodbye", code=problem.code, message=str(problem))
@@ -208,6 +208,14 @@ class SqlConnection:
         except Exception:
             logger.exception("SQL connection failed", extra={"project": self._id})
             await self._close(1011, "internal")
+
+    async def _next_request(self, session: SqlSession) -> str:
+        """Raises Unauthenticated if the token or link expires first (SPEC P8)."""
+        try:
+            async with asyncio.timeout(session.identity.remaining_seconds):
+                return await self._next_message()
+        except TimeoutError:
+            raise Unauthenticated from None
 
     async def _next_message(self) -> str:
         self._memory.release(self._processing_bytes)
