@@ -310,7 +310,7 @@ class Sharelite(Starlette):
         texts = TextCompaction(catalog)
         backup = None if settings.backup is None else self._backup(settings.backup, node)
         webhooks = stack.enter_context(closing(WebhookService(catalog, settings.webhooks)))
-        authorizer = Authorizer(self._authenticate, catalog, settings.personal_workspaces)
+        authorizer = Authorizer(self._authenticate, catalog, settings.limits, settings.personal_workspaces)
         services = Services(
             catalog, authorizer, self.metrics, signer, node, imports, exports, texts, backup, webhooks, settings.limits
         )

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import time
+from contextlib import suppress
 from typing import Literal, NamedTuple
 
 from msgspec.structs import replace
@@ -15,12 +17,15 @@ from ..access.auth import (
     Identity,
     Role,
     personal_workspace,
+    rate_limit_key,
 )
 from ..access.links import LINK_PREFIX, parse_link_token
 from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import LinkRecord, MemberRecord, ProjectRecord, now
 from ..catalog.grant_registry import member_id
-from ..common.errors import Unauthenticated
+from ..common.errors import RateLimited, Unauthenticated, Unavailable
+from ..config import Limits
+from ..sync.sessions.rate_limit import RateLimiter
 from .permissions import ProjectRights
 
 
@@ -40,17 +45,32 @@ class Grant(NamedTuple):
 class Authorizer:
     """With `personal_workspaces`, every user who is signed in owns a workspace of their own."""
 
-    def __init__(self, authenticate: Authenticate, catalog: Catalog, personal_workspaces: bool = False) -> None:
+    def __init__(
+        self, authenticate: Authenticate, catalog: Catalog, limits: Limits, personal_workspaces: bool = False
+    ) -> None:
         self._authenticate = authenticate
         self._catalog = catalog
         self._grants = catalog.grants
         self._has_personal_workspaces = personal_workspaces
+        self._failures = RateLimiter(limits.requests, limits.requests_burst)
 
     async def identify(self, token: str | None, connection: HTTPConnection) -> Identity:
         """The identity behind a token, or an anonymous one if there is no token. Raises Unauthenticated for an invalid
-        token."""
+        token, or RateLimited if its address sends too many of them. Valid tokens still work then, because many users
+        may share the address of a proxy."""
+        try:
+            return await self._identify(token, connection)
+        except Unauthenticated:
+            self._count_failure(connection)
+            raise
+
+    def _count_failure(self, connection: HTTPConnection) -> None:
+        if not self._failures.spend(rate_limit_key(ANONYMOUS_IDENTITY, connection), time.monotonic()):
+            raise RateLimited("requests with invalid tokens", 1.0)
+
+    async def _identify(self, token: str | None, connection: HTTPConnection) -> Identity:
         if token is not None and token.startswith(LINK_PREFIX):
-            return await self._visitor(token)
+            return await self._visitor(token, connection)
         identity = await self._authenticate(token, connection)
         if identity is None and token is not None:
             raise Unauthenticated
@@ -66,8 +86,11 @@ class Authorizer:
     def personal_workspace(self, identity: Identity) -> str | None:
         return personal_workspace(identity.user) if self._has_personal_workspaces and identity.is_signed_in else None
 
-    async def _visitor(self, token: str) -> Identity:
+    async def _visitor(self, token: str, connection: HTTPConnection) -> Identity:
         project, id, user = parse_link_token(token)
+        with suppress(Unavailable):  # `look_up` reopens the catalog
+            if self._valid_link(project, id) is None:
+                self._count_failure(connection)  # pays in advance for asking the leader
 
         def find() -> LinkRecord:
             if (link := self._valid_link(project, id)) is None:

@@ -253,3 +253,14 @@ def test_changes_of_the_catalog_are_limited_but_revoking_is_not(tmp_path: Path) 
         wait_for(lambda: ada.status("PATCH", project, {"meta": {"a": "x" * 3000}}) == 429)
         ada.do("DELETE", f"{project}/links/{link}")
         Tenant(server).add()
+
+
+def test_invalid_tokens_are_limited_but_valid_ones_from_that_address_work(tmp_path: Path) -> None:  # P24
+    with ServerThread(tmp_path / "data", authenticate=login, limits=Limits(requests=1, requests_burst=10)) as server:
+        ada = Tenant(server)
+        id = ada.add()
+        project = f"projects/{id}"
+        visitor = Caller(server, ada.do("POST", f"{project}/links", {"role": "reader"})["token"])
+        for token in (f"link.{id}.{'x' * 32}", "link.malformed"):
+            assert 429 in [Caller(server, token).status("GET", project) for _ in range(20)]
+        assert (ada.status("GET", project), visitor.status("GET", project)) == (200, 200)
