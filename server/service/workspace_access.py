@@ -160,8 +160,9 @@ class WorkspaceAccess:
         await self.services.workspace_deletion.delete(self.name, self._user, with_quotas=self.identity.admin)
 
     async def remove_member(self, user: str) -> None:
-        """Remove a user from all projects, with the links and webhooks that they created."""
+        """Remove a user from all projects, with the links and webhooks that they created, and cancel their imports."""
         self.require(WorkspaceAction.MANAGE)
+        await self.services.imports.cancel_of_user(self.name, user)  # first, because an import ends by adding a member
         async with self._catalog.workspaces.lock(self.name):
             await self._catalog.grants.remove_from_workspace(self.name, user, self._user)
             await self.services.webhooks.remove_added_by(self.name, user, self._user)

@@ -15,7 +15,7 @@ import logging
 import os
 import shutil
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, TypeVar
 
@@ -105,6 +105,9 @@ class ImportService:
         self._limits = limits
         self._folder = data / "imports"
         self._imports: dict[str, Import] = {}
+        #: The same imports by user and by workspace, and then by id.
+        self._by_user: dict[str, dict[str, Import]] = {}
+        self._by_workspace: dict[str, dict[str, Import]] = {}
         self._locks: dict[str, asyncio.Lock] = {}
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self._cleanups: set[asyncio.Task[None]] = set()
@@ -137,7 +140,7 @@ class ImportService:
             if job is None or time.time() - job.created / 1000 > EXPIRY_SECONDS:
                 self._files.remove_folder(self._folder / name)
                 continue
-            self._imports[name] = job
+            self._add(job)
             if job.state == "working":
                 record = self._catalog.projects.get_any(job.project or "")
                 job.state = "ready" if record is not None and record.state == "ready" else "receiving"
@@ -151,13 +154,17 @@ class ImportService:
         async def expire() -> None:
             while True:
                 await asyncio.sleep(EXPIRY_CHECK_SECONDS)
-                await self._discard_all(self._is_expired)
+                await self._discard_all(filter(self._is_expired, self._imports.values()))
 
         self._in_background(expire())
 
     def cancel_in_workspace(self, workspace: str) -> None:
         """Cancel the imports into a workspace and delete their data, in the background."""
-        self._in_background(self._discard_all(lambda job: job.settings.workspace == workspace))
+        self._in_background(self._discard_all(self._by_workspace.get(workspace, {}).values()))
+
+    async def cancel_of_user(self, workspace: str, user: str) -> None:
+        """Cancel the imports of a user into a workspace, and delete their data."""
+        await self._discard_all(job for job in self.list(user) if job.settings.workspace == workspace)
 
     async def close(self) -> None:
         """Stop running imports. They can be resumed after the next start."""
@@ -176,8 +183,7 @@ class ImportService:
 
     def list(self, user: str) -> list[Import]:
         """Imports of a user, oldest first."""
-        own = (each for each in self._imports.values() if each.user == user)
-        return sorted(own, key=lambda each: (each.created, each.id))
+        return sorted(self._by_user.get(user, {}).values(), key=lambda each: (each.created, each.id))
 
     async def begin(self, settings: ProjectSettings, size: int, user: str) -> Import:
         """Start an import. Raises AlreadyExists, Rejected (invalid name), TooLarge, RateLimited, OverQuota and
@@ -188,15 +194,15 @@ class ImportService:
             raise AlreadyExists("project", name)
         if size > self._limits.file:
             raise TooLarge("the file", size, self._limits.file)
-        await self._discard_all(self._is_expired)
-        if sum(each.user == user and each.unfinished for each in self._imports.values()) >= self._limits.imports:
+        await self._discard_all(filter(self._is_expired, self.list(user)))
+        if sum(each.unfinished for each in self.list(user)) >= self._limits.imports:
             raise RateLimited("unfinished imports", 60.0)
         new = Import(new_project_id(settings.workspace), settings, user, size, time.time_ns() // 1_000_000)
         async with self._catalog.workspaces.lock(settings.workspace):
             await self._catalog.quotas.require_room(settings.workspace, size)
             await self._in_thread(new, self._prepare, new)
             self._count(new, True)
-        self._imports[new.id] = new
+        self._add(new)
         return new
 
     async def append(self, name: str, user: str, offset: int, piece: bytes) -> Import:
@@ -237,6 +243,19 @@ class ImportService:
         """Cancel an import and delete its data. A project that was already created remains."""
         await self._discard(self.find(name, user))
 
+    def _add(self, job: Import) -> None:
+        self._imports[job.id] = job
+        self._by_user.setdefault(job.user, {})[job.id] = job
+        self._by_workspace.setdefault(job.settings.workspace, {})[job.id] = job
+
+    def _remove(self, job: Import) -> None:
+        if self._imports.pop(job.id, None) is None:
+            return
+        for index, key in ((self._by_user, job.user), (self._by_workspace, job.settings.workspace)):
+            del index[key][job.id]
+            if not index[key]:
+                del index[key]
+
     def _is_expired(self, job: Import) -> bool:
         return time.time() - job.created / 1000 > EXPIRY_SECONDS and job.id not in self._tasks
 
@@ -245,8 +264,8 @@ class ImportService:
         self._cleanups.add(task)
         task.add_done_callback(self._cleanups.discard)
 
-    async def _discard_all(self, is_selected: Callable[[Import], bool]) -> None:
-        for job in [job for job in self._imports.values() if is_selected(job)]:
+    async def _discard_all(self, jobs: Iterable[Import]) -> None:
+        for job in tuple(jobs):
             try:
                 await self._discard(job)
             except Unavailable as problem:
@@ -257,7 +276,7 @@ class ImportService:
         if task is not None:
             task.cancel()
             await asyncio.gather(task, return_exceptions=True)
-        self._imports.pop(job.id, None)
+        self._remove(job)
         self._count(job, False)
         self._locks.pop(job.id, None)
         await self._in_thread(job, self._files.remove_folder, self._folder / job.id)

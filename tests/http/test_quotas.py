@@ -264,3 +264,13 @@ def test_invalid_tokens_are_limited_but_valid_ones_from_that_address_work(tmp_pa
         for token in (f"link.{id}.{'x' * 32}", "link.malformed"):
             assert 429 in [Caller(server, token).status("GET", project) for _ in range(20)]
         assert (ada.status("GET", project), visitor.status("GET", project)) == (200, 200)
+
+
+def test_removing_a_user_cancels_their_imports_in_that_workspace(ada: Tenant) -> None:  # P23
+    bob = Caller(ada.server, f"bob:{ada.workspace}:member")
+    bob.do("POST", f"{ada.path}/imports", {"name": "Bob", "size": 100})
+    elsewhere = Caller(ada.server, "bob:other:member").do("POST", "workspaces/other/imports", {"size": 10})
+    ada.do("POST", f"{ada.path}/imports", {"name": "Ada", "size": 10})
+    ada.do("DELETE", f"{ada.path}/members/bob")
+    assert [each["id"] for each in bob.do("GET", "imports")["imports"]] == [elsewhere["id"]]
+    assert ada.used("bytes") == 10
