@@ -111,6 +111,7 @@ class HistoryAccess:
     async def name_version(self, name: str, version: int | None) -> NamedVersion:
         """Name a version; None for the current one."""
         async with self._access.hold(ProjectAction.NAME_VERSIONS) as project:
+            self._require_bytes()
             if version is None:
                 await self._texts.flush(project)
             named = await project.history.name_version(valid_name(name), self._user, version)
@@ -119,7 +120,13 @@ class HistoryAccess:
 
     async def rename_version(self, id: int, name: str) -> NamedVersion:
         async with self._access.hold(ProjectAction.NAME_VERSIONS) as project:
+            self._require_bytes()
             return await project.history.rename_version(id, valid_name(name))
+
+    def _require_bytes(self) -> None:
+        """Raises OverQuota, because every name adds an entry to the log."""
+        if (problem := self._access.services.catalog.quotas.over_quota(self._access.record.workspace)) is not None:
+            raise problem
 
     async def remove_name(self, id: int) -> None:
         async with self._access.hold(ProjectAction.NAME_VERSIONS) as project:

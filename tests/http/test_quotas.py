@@ -136,6 +136,15 @@ def test_a_full_workspace_drops_tables_but_adds_none(ada: Tenant) -> None:  # W2
     ada.do("POST", sql, {"statements": ["DROP TABLE a"]})
 
 
+def test_a_full_workspace_names_no_versions(ada: Tenant) -> None:  # W20
+    versions = f"projects/{ada.add()}/versions"
+    named = f"{versions}/{ada.do('POST', versions, {'name': 'One'})['id']}"
+    ada.limit(bytes=0)
+    assert error(ada.send("POST", versions, {"name": "Two"})) == OVER_QUOTA
+    assert error(ada.send("PATCH", named, {"name": "Two"})) == OVER_QUOTA
+    ada.do("DELETE", named)
+
+
 def test_dropping_history_frees_bytes(ada: Tenant) -> None:  # W20
     ada.limit(bytes=MIB)
     project = ada.add()
