@@ -47,6 +47,8 @@ INVALID_TOKEN_ERRORS = (
     jwt.PyJWTError, msgspec.ValidationError, ValueError, TypeError, KeyError, ArithmeticError, RecursionError, OSError,
     httpx.HTTPError,
 )  # fmt: skip
+#: After these errors, the token may still be valid for another key set.
+OTHER_PROVIDER_ERRORS = (jwt.InvalidSignatureError, jwt.InvalidIssuerError, jwt.InvalidAudienceError)
 
 
 class KeysInvalid(ShareliteError):
@@ -165,28 +167,31 @@ class Keyring:
             raise TokenTooLarge(len(token), MAX_TOKEN_LENGTH)
         try:
             header = _header(token)
-            key = await self._key(header.get("kid"))
-            if key is None or header.get("alg") != key.algorithm:
-                raise Unauthenticated
-            claims = key.claims(token)
-            _json_object(token.split(".")[1])
-            return _identity(claims, key.provider)
+            kid = header.get("kid")
+            if not isinstance(kid, str) or kid in self.keys:
+                if (key := self._own_key(kid)) is None or header.get("alg") != key.algorithm:
+                    raise Unauthenticated
+                return _verify(token, key)
+            # Providers may use the same `kid`. Do not wait for the others if one is known to have the key.
+            for each in sorted(self._sets, key=lambda each: not each.has_key(kid)):
+                if (key := await each.key(kid)) is not None and header.get("alg") == key.algorithm:
+                    with suppress(*OTHER_PROVIDER_ERRORS):
+                        return _verify(token, key)
+            raise Unauthenticated
         except INVALID_TOKEN_ERRORS as problem:
             # The exception's message may quote the token, so only its name is kept.
             raise Unauthenticated from RuntimeError(type(problem).__name__)
 
-    async def _key(self, kid: Any) -> Key | None:
+    def _own_key(self, kid: Any) -> Key | None:
         if kid is None:
             return next(iter(self.keys.values())) if len(self.keys) == 1 and not self._sets else None
-        if not isinstance(kid, str):
-            return None
-        if kid in self.keys:
-            return self.keys[kid]
-        # Do not wait for other providers if one is known to have the key.
-        for each in sorted(self._sets, key=lambda each: not each.has_key(kid)):
-            if key := await each.key(kid):
-                return key
-        return None
+        return self.keys.get(kid) if isinstance(kid, str) else None
+
+
+def _verify(token: str, key: Key) -> Identity:
+    claims = key.claims(token)
+    _json_object(token.split(".")[1])
+    return _identity(claims, key.provider)
 
 
 def _header(token: str) -> dict[str, Any]:

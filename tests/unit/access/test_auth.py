@@ -293,6 +293,18 @@ def test_claims_that_a_provider_uses_differently_grant_nothing(tmp_path: Path, r
     assert (ada.user, ada.name, ada.projects) == ("ada", "Ada Lovelace", {})
 
 
+def test_several_providers_can_use_the_same_kid(tmp_path: Path, rsa: RSAPrivateKey) -> None:  # P16
+    other = generate_private_key(65537, 2048)
+    providers = {"a": rsa, "b": other, "c": other}
+    for name, key in providers.items():
+        (tmp_path / name).write_text(json.dumps(jwks(key)))
+    ring = keyring(tmp_path, *[{"alg": "RS256", "jwks": name, "prefix": name, "issuer": name} for name in providers])
+    for name, key in providers.items():
+        assert identify(ring, signed({"iss": name}, {"kid": "r1"}, key, "RS256")).user == f"{name}ada"
+    with pytest.raises(Unauthenticated):
+        identify(ring, signed({"iss": "b"}, {"kid": "r1"}, rsa, "RS256"))
+
+
 def test_the_users_of_several_providers_differ(tmp_path: Path, rsa: RSAPrivateKey) -> None:  # P16
     (tmp_path / "login.json").write_text(json.dumps(jwks(rsa)))
     one, other = ({"alg": "RS256", "jwks": "login.json", "prefix": prefix} for prefix in ("a:", "b:"))
