@@ -275,7 +275,7 @@ def test_invalid_tokens_are_limited_but_valid_ones_from_that_address_work(tmp_pa
         assert (ada.status("GET", project), visitor.status("GET", project)) == (200, 200)
 
 
-def test_removing_a_user_cancels_their_imports_in_that_workspace(ada: Tenant) -> None:  # P23
+def test_removing_a_user_cancels_their_imports_in_that_workspace(ada: Tenant) -> None:  # P25
     bob = Caller(ada.server, f"bob:{ada.workspace}:member")
     bob.do("POST", f"{ada.path}/imports", {"name": "Bob", "size": 100})
     elsewhere = Caller(ada.server, "bob:other:member").do("POST", "workspaces/other/imports", {"size": 10})
