@@ -137,8 +137,9 @@ class ProjectLog:
         self._path = path
         #: Whether several entries are being written in one transaction.
         self._in_batch = False
-        connection.execute(SCHEMA + named_versions.SCHEMA + dropped_history.SCHEMA)
-        connection.execute("INSERT OR IGNORE INTO identity VALUES(1,1,?,?)", (project, epoch))
+        with transaction(connection):
+            connection.execute(SCHEMA + named_versions.SCHEMA + dropped_history.SCHEMA)
+            connection.execute("INSERT OR IGNORE INTO identity VALUES(1,1,?,?)", (project, epoch))
         identity: Any = connection.execute("SELECT format, project, epoch FROM identity").fetchone()
         form: int = identity[0]
         self.project: str = identity[1]
