@@ -67,10 +67,10 @@ describe('an error code that the client does not know', () => {
   it('keeps a rejected edit for a retry (E10)', async () => {
     const env = new DeviceScenario();
     const { store } = await env.open({ device: false });
-    env.server.rejectionOf = () => 'over_quota';
+    env.server.rejectionOf = () => 'from_a_later_release';
     await store.set(X, 5).confirmed;
     env.server.rejectionOf = () => undefined;
-    expect(store.rejected.list).toMatchObject([{ reason: { code: 'over_quota' } }]);
+    expect(store.rejected.list).toMatchObject([{ reason: { code: 'from_a_later_release' } }]);
     expect((await store.rejected.retry(store.rejected.list[0]!.id).confirmed).kind).toBe('committed');
   });
 

@@ -185,6 +185,7 @@ def test_a_project_is_published_from_a_server_below_a_path(tmp_path: Path, knows
         await inner({**scope, "path": scope["path"].removeprefix("/sharelite"), "root_path": ""}, receive, send)
 
     outer: Any = Starlette(routes=[Mount("/sharelite", inner if knows else bare)])
+    outer.settings = inner.settings
     outer.running = inner.running
     outer.disconnect_clients = inner.disconnect_clients
     with ServerThread(tmp_path / "data", outer) as server:
