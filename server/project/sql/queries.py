@@ -140,8 +140,10 @@ class QueryProcesses:
 
     def __init__(self, count: int = Limits().sql_processes, limits: Limits | None = None) -> None:
         self._limits = limits or Limits()
+        priority = "low" if limits is not None and limits.workspace_share < 1 else "normal"
         self._processes = [
-            _Process(WorkerProcess(MODULE, cancel_seconds=CANCEL_SECONDS, on_stuck=self._isolate)) for _ in range(count)
+            _Process(WorkerProcess(MODULE, priority, cancel_seconds=CANCEL_SECONDS, on_stuck=self._isolate))
+            for _ in range(count)
         ]
         self._per_queue = max(1, count // 2)
         self._waiting: list[_Turn] = []

@@ -240,7 +240,11 @@ def _begin(connection: apsw.Connection, source: Source) -> None:
             raise SearchIndexOutdated
 
 
-def main() -> None:
+def main(priority: str) -> None:
+    """`priority`: `low` where workspaces share the server. SQL can keep all cores busy, and the edits of other
+    workspaces must not wait for it."""
+    if priority == "low":
+        system.lower_priority()
     system.limit_memory_arenas()  # each arena reserves 64 MiB of addresses, which count towards the limit
     system.limit_resources(None, memory=PROCESS_BYTES)
     apsw.hard_heap_limit(MAX_MEMORY_BYTES + RESERVE_BYTES)
