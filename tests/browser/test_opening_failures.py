@@ -84,13 +84,13 @@ def test_opening_errors_are_shown_in_the_language_of_the_page(
 def test_the_demo_sends_a_token_to_a_server_with_keys(tmp_path: Path, open_window: Open) -> None:
     keys = tmp_path / "keys.json"
 
-    def token(role: str, expires: str = "1h") -> str:
+    def token(user: str, role: str, expires: str = "1h") -> str:
         rights = ("--workspace", "default", "--role", role, "--expires", expires)
-        return output_of("token", "--key", keys, "--create", "--user", "ada", *rights).strip()
+        return output_of("token", "--key", keys, "--create", "--user", user, *rights).strip()
 
-    owner = token("owner")
-    reader = token("reader")
-    expired = token("owner", "1s")
+    owner = token("ada", "owner")
+    reader = token("rita", "reader")  # Ada creates the project, and so owns it with any token
+    expired = token("ada", "owner", "1s")
     with RunningServer(tmp_path / "data", "--keys", str(keys), "--contracts", str(ROOT / "contracts")) as server:
         headers = {"authorization": f"Bearer {owner}"}
         status, made = server.request("POST", "/v1/projects", {"name": "Scene", "contract": "annotation"}, headers)
