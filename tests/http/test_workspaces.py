@@ -93,12 +93,12 @@ def test_pages_have_every_project_once_and_in_order(
 
 def test_a_list_unites_workspaces_and_shared_projects(server: ServerThread, ada: Caller, acme: str) -> None:  # P18
     bob = Caller(server, f"bob{acme}:bobs-{acme}:editor")
-    bob.create(f"bobs-{acme}", title="His own")
+    bob.create(f"bobs-{acme}", title="Private")
     shared = ada.create(acme, title="Shared")
     ada.create(acme, title="Hidden")
     ada.create(acme, public=True)
     ada.do("PUT", f"projects/{shared}/members/bob{acme}", {"role": "reader"})
-    assert bob.titles("projects") == ["His own", "Shared"]
+    assert bob.titles("projects") == ["Private", "Shared"]
     assert bob.titles("projects?q=ARE") == bob.titles(f"workspaces/{acme}/projects") == ["Shared"]
 
 

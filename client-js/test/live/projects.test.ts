@@ -77,7 +77,7 @@ describe('projects', () => {
     expect(copy).toMatchObject({ workspace: (await as('eva').me()).personalWorkspace, title: 'Mine', public: false });
   });
 
-  it('are shared with members, whatever characters their id has', async () => {
+  it('can have members whose ids contain special characters', async () => {
     const user = 'https://login.example/a/../b?c';
     const { id } = await as('finn').create({ title: 'Shared' });
     const members = as('finn').members(id);

@@ -32,8 +32,8 @@ def authorize_mutation(mutation: Mutation, role: str, edits: tuple[str, ...], wo
     """Check a mutation against the role of its user, and mark it as rejected if it is not allowed.
 
     Readers are limited to their edit rights. They cannot call server functions, whose side effects outside the project
-    cannot be checked. Only owners, who may drop stored triggers, may write without them. A call of a
-    function gets the role and the project's workspace.
+    cannot be checked. Only owners can bypass stored triggers, because they could also drop them. Server functions
+    receive the caller's role and the project's workspace.
     """
     if isinstance(mutation.body, FunctionCall):
         mutation = replace(mutation, body=replace(mutation.body, role=role, workspace=workspace))
