@@ -14,12 +14,12 @@ from starlette.responses import HTMLResponse, RedirectResponse, Response
 from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
-from sharelite.app import Identity, WorkspaceRole, create_app
+from sharelite.app import Identity, RoleClaim, create_app
 
 SECRET = secrets.token_hex(32)  # in production, a fixed secret from your configuration
 SESSION_SECONDS = 12 * 3600
 PASSWORDS = {"ada": "lovelace", "ben": "franklin"}  # in production, your user database
-ROLES: dict[str, dict[str, WorkspaceRole]] = {"ada": {"default": "owner"}, "ben": {"default": "reader"}}
+ROLES: dict[str, dict[str, RoleClaim]] = {"ada": {"default": "owner"}, "ben": {"default": "reader"}}
 FORM = """<!doctype html><title>Log in</title>
 <form method="post"><input name="user"> <input name="password" type="password"> <button>Log in</button></form>"""
 

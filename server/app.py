@@ -77,7 +77,8 @@ from .webhooks.webhook_service import WebhookService
 
 if TYPE_CHECKING:
     from .sync.mutations.server_functions import Function
-from .access.auth import Identity, Role, WorkspaceRole
+from .access.auth import Identity
+from .access.roles import RoleClaim
 from .access.tokens import load_keys
 from .sync.mutations.function_transaction import Caller, Transaction
 
@@ -86,10 +87,9 @@ __all__ = [
     "Caller",
     "EmbeddedApi",
     "Identity",
-    "Role",
+    "RoleClaim",
     "Sharelite",
     "Transaction",
-    "WorkspaceRole",
     "create_app",
     "load_keys",
 ]

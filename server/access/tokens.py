@@ -25,7 +25,8 @@ from msgspec import Struct
 from starlette.requests import HTTPConnection
 
 from ..common.errors import ShareliteError, TokenTooLarge, Unauthenticated
-from .auth import LEEWAY_SECONDS, Identity, Role, WorkspaceRole, is_valid_user
+from .auth import LEEWAY_SECONDS, Identity, is_valid_user
+from .roles import RoleClaim
 
 logger = logging.getLogger(__name__)
 MAX_TOKEN_LENGTH = 8 * 1024
@@ -223,10 +224,9 @@ def _json_object(segment: str) -> dict[str, Any]:
 class Grants(Struct, omit_defaults=True):
     """The claims that grant roles; see `Identity`."""
 
-    workspaces: dict[str, WorkspaceRole] = {}
-    projects: dict[str, Role] = {}
+    workspaces: dict[str, RoleClaim] = {}
+    projects: dict[str, RoleClaim] = {}
     admin: bool = False
-    edits: dict[str, list[str]] = {}
 
 
 def _identity(claims: Mapping[str, Any], provider: Provider | None) -> Identity:
@@ -249,9 +249,7 @@ def _identity(claims: Mapping[str, Any], provider: Provider | None) -> Identity:
 def _with_grants(identity: Identity, claims: Mapping[str, Any]) -> Identity:
     """Raises ValueError."""
     grants = msgspec.convert(claims, Grants)
-    return Identity(
-        identity.user, grants.workspaces, grants.projects, grants.admin, identity.name, identity.expires, grants.edits
-    )
+    return Identity(identity.user, grants.workspaces, grants.projects, grants.admin, identity.name, identity.expires)
 
 
 def load_keys(path: Path) -> Keyring:

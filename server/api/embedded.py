@@ -13,7 +13,7 @@ import msgspec
 from msgspec import UNSET, Struct, UnsetType
 from msgspec.structs import asdict
 
-from ..access.auth import Identity, Role
+from ..access.auth import Identity
 from ..catalog.catalog_records import ProjectSettings, encode_meta
 from ..catalog.project_index import PageRequest, ProjectOrder
 from ..common.errors import BadRequest, NotFound, Rejected
@@ -25,7 +25,7 @@ from ..service.feed_access import FeedAccess
 from ..service.permissions import ProjectAction
 from ..service.project_access import ProjectAccess
 from ..service.services import Services
-from ..service.sharing_access import LinkRole, SharingAccess
+from ..service.sharing_access import SharingAccess
 from ..service.sql_access import SqlAccess
 from ..service.webhook_access import WebhookAccess
 from ..service.workspace_access import ForkOrigin, WorkspaceAccess
@@ -34,7 +34,7 @@ from ..webhooks.webhook_events import EVENT_TYPES, EventType
 from ..webhooks.webhook_sender import DeliveryResult
 from .embedded_forwarding import on_leader
 from .http.request_body import NonNegative, PageSize
-from .http.routes.sharing_routes import CreatedLink, LinkInfo, MemberInfo
+from .http.routes.sharing_routes import CreatedLink, LinkInfo, MemberInfo, Role
 from .http.routes.webhook_routes import CreatedWebhook, WebhookInfo
 from .http.routes.workspace_routes import WorkspaceInfo, WorkspaceUpdate
 
@@ -50,10 +50,10 @@ class ProjectDetails(Struct, frozen=True):
     name: str | None
     meta: dict[str, Any]
     contract: str | None
-    public: bool
+    public: bool | str
     created: int
     by: str | None
-    role: Role | None
+    role: str | None
 
     @staticmethod
     def of(project: ProjectAccess) -> ProjectDetails:
@@ -64,12 +64,12 @@ class ProjectDetails(Struct, frozen=True):
             workspace=record.workspace,
             title=record.shown_title,
             name=record.name,
-            meta=msgspec.json.decode(record.meta),
+            meta=msgspec.json.decode(record.meta) if project.sees_everything else {},
             contract=record.contract,
             public=record.public,
             created=record.created,
-            by=record.by if project.is_listed else None,
-            role=None if grant is None else grant.role,
+            by=record.by if project.is_listed and project.sees_everything else None,
+            role=None if grant is None else grant.role.name,
         )
 
 
@@ -105,7 +105,7 @@ class EmbeddedApi:
         title: str = "",
         name: str | None = None,
         meta: dict[str, Any] | None = None,
-        public: bool = False,
+        public: bool | str = False,
         contract: str | dict[str, Any] | None = None,
         origin: str | None = None,
         version: NonNegative | str | None = None,
@@ -150,7 +150,7 @@ class EmbeddedApi:
         title: str | UnsetType = UNSET,
         name: str | UnsetType | None = UNSET,
         meta: dict[str, Any] | UnsetType = UNSET,
-        public: bool | UnsetType = UNSET,
+        public: bool | str | UnsetType = UNSET,
     ) -> ProjectDetails:
         """Change what is given. `meta` replaces all metadata, and `name=None` removes the name. Raises AlreadyExists,
         Rejected."""
@@ -195,9 +195,11 @@ class EmbeddedApi:
         return [MemberInfo.of(member) for member in await (await self._sharing(project)).members()]
 
     @on_leader
-    async def put_member(self, project: str, user: str, role: Role, name: str | None = None) -> MemberInfo:
+    async def put_member(
+        self, project: str, user: str, role: Role, name: str | None = None, parameters: dict[str, Any] | None = None
+    ) -> MemberInfo:
         """Add a member, or change their role. `name`: for display. Raises Conflict if the project has too many."""
-        return MemberInfo.of(await (await self._sharing(project)).put_member(user, role, name))
+        return MemberInfo.of(await (await self._sharing(project)).put_member(user, role, parameters or {}, name))
 
     @on_leader
     async def remove_member(self, project: str, user: str) -> None:
@@ -208,9 +210,11 @@ class EmbeddedApi:
         return [LinkInfo.of(link) for link in await (await self._sharing(project)).links()]
 
     @on_leader
-    async def create_link(self, project: str, role: LinkRole, expires: NonNegative | None = None) -> CreatedLink:
+    async def create_link(
+        self, project: str, role: Role, expires: NonNegative | None = None, parameters: dict[str, Any] | None = None
+    ) -> CreatedLink:
         """`expires`: milliseconds since 1970. Raises Conflict if the project has too many."""
-        link, token = await (await self._sharing(project)).create_link(role, expires)
+        link, token = await (await self._sharing(project)).create_link(role, parameters or {}, expires)
         return CreatedLink(**asdict(LinkInfo.of(link)), token=token)
 
     @on_leader

@@ -11,7 +11,6 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec import Struct
 
-from ..access.auth import Role
 from ..common.errors import Damaged
 from ..common.names import DEFAULT_WORKSPACE
 from ..storage.snapshots.manifest import CHUNK, Manifest
@@ -74,7 +73,7 @@ class StoredMember(Struct, frozen=True):
     """A member of a project, for restoring it after its deletion."""
 
     user: str
-    role: Role
+    role: str
     name: str | None = None
 
 
@@ -97,7 +96,7 @@ class BackupIndex(Struct, frozen=True):
     updated: int = 0
     at: int = 0
     contract: str | None = None
-    public: bool = False
+    public: bool | str = False
     created: int = 0
     by: str = ""
     workspace: str = DEFAULT_WORKSPACE

@@ -33,8 +33,8 @@ def newest_access(restored: apsw.Connection, newest: apsw.Connection, project: s
     project that was deleted since has none."""
     is_public = "SELECT coalesce(public, 0) FROM project WHERE id=? AND state='ready'"
     public = newest.execute(is_public, (project,)).get
-    if bool(public) != bool(restored.execute(is_public, (project,)).get):
-        yield Operation("u", "project", (project,), {"public": bool(public)})
+    if (public or 0) != (restored.execute(is_public, (project,)).get or 0):
+        yield Operation("u", "project", (project,), {"public": public if isinstance(public, str) else bool(public)})
     for table in GRANT_TABLES:
         sql = f"SELECT * FROM {table} WHERE project=?"
         former = {row["id"]: row for row in select(restored, sql, (project,))}

@@ -94,7 +94,7 @@ class UploadTask(Struct, frozen=True):
     folder: str
     name: str
     contract: str | None = None
-    public: bool = False
+    public: bool | str = False
     created: int = 0
     by: str = ""
     snapshot: str | None = None

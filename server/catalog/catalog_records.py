@@ -8,7 +8,6 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from ..access.auth import Role
 from ..common.errors import Rejected
 from ..common.model import ValidationError
 from ..common.names import DEFAULT_WORKSPACE
@@ -16,7 +15,8 @@ from ..common.names import DEFAULT_WORKSPACE
 MAX_META_BYTES = 16 * 1024
 #: Metadata appears in the lists of other users, whose JSON parsers limit the depth.
 MAX_META_DEPTH = 32
-ROLE = {"enum": ["reader", "editor", "owner"], "type": "string"}
+#: See `role_text` in `access/roles.py`.
+ROLE = {"type": "string"}
 PROJECT_REFERENCE = {"type": "string", "x-sql": {"references": "project", "onDelete": "cascade"}}
 CURSOR = {"epoch": {"type": "string"}, "version": {"type": "integer"}, "saved": {"type": "integer"}}
 QUOTA_COLUMNS = ("quota_projects", "quota_bytes", "quota_open_projects", "quota_connections")
@@ -70,7 +70,7 @@ CONTRACT: dict[str, Any] = {
                     "title": {"type": "string"},
                     "sort_title": {"type": "string"},
                     "contract": {"type": "string"},
-                    "public": {"type": "boolean", "default": False},
+                    "public": {"type": ["boolean", "string"]},
                     "state": {"enum": ["creating", "ready", "deleting"], "type": "string"},
                     "created": {"type": "integer"},
                     "by": {"type": "string"},
@@ -229,13 +229,14 @@ class WorkspaceRecord(Struct, frozen=True):
 
 class ProjectSettings(Struct, frozen=True):
     """What the creator of a project chooses. `meta`: a JSON object as text. `request`: the id of the request, if it
-    has one. `has_owner`: the creator becomes a member with the role owner, with the display name `owner_name`."""
+    has one. `public`: true lets everyone read it, and a text gives everyone that role of its contract.
+    `has_owner`: the creator becomes a member with the role owner, with the display name `owner_name`."""
 
     name: str | None = None
     workspace: str = DEFAULT_WORKSPACE
     title: str = ""
     meta: str = "{}"
-    public: bool = False
+    public: bool | str = False
     request: str | None = None
     has_owner: bool = False
     owner_name: str | None = None
@@ -254,7 +255,7 @@ class ProjectRecord(Struct, frozen=True):
     title: str = ""
     meta: str = "{}"
     contract: str | None = None
-    public: bool = False
+    public: bool | str = False
     request: str | None = None
 
     @property
@@ -276,7 +277,7 @@ class MemberRecord(Struct, frozen=True):
     id: str
     workspace: str
     user: str
-    role: Role
+    role: str
     created: int
     by: str
     name: str | None = None
@@ -288,7 +289,7 @@ class LinkRecord(Struct, frozen=True):
     project: str
     id: str
     workspace: str
-    role: Role
+    role: str
     created: int
     by: str
     expires: int | None = None

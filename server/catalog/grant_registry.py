@@ -6,7 +6,6 @@ import hashlib
 
 from msgspec.structs import replace
 
-from ..access.auth import Role
 from ..common.model import Operation
 from .catalog_records import LinkRecord, MemberRecord, ProjectRecord, now
 from .catalog_rows import CachedTable, CatalogRows, WriteCatalog, row_operation, select, to_record
@@ -46,17 +45,16 @@ class GrantRegistry:
         sql = "SELECT * FROM link WHERE project=? ORDER BY created, id"
         return await self._rows.read(lambda db: [to_record(row, LinkRecord) for row in select(db, sql, (project,))])
 
-    async def put_member(
-        self, project: ProjectRecord, user: str, role: Role, name: str | None, by: str
-    ) -> MemberRecord:
-        """Add a member, or change their role. Without a `name`, the former one stays. A member who becomes a reader
-        loses the editor links that they created."""
+    async def put_member(self, project: ProjectRecord, user: str, role: str, name: str | None, by: str) -> MemberRecord:
+        """Add a member, or change their role. Without a `name`, the former one stays. A member who gets another
+        role loses the links that they created, unless they can still edit everything or have the role of the link.
+        `role`: see `role_text`."""
         member = new_member(project, user, role, name, by)
         removals: list[Operation] = []
         if (former := self.member(project.id, member.id)) is not None:
             created = former.created if former.role == role else max(member.created, former.created + 1)
             member = replace(member, created=created, name=name or former.name)
-            if role == "reader" and former.role != role:
+            if role not in ("editor", "owner", former.role):
                 removals = [_link_removal(link) for link in await self._links_of(former, by) if link.role != role]
         await self._write(by, member_operation(member), *removals)
         return member
@@ -98,7 +96,7 @@ def member_id(user: str) -> str:
     return hashlib.sha256(user.encode()).hexdigest()[:32]
 
 
-def new_member(project: ProjectRecord, user: str, role: Role, name: str | None, by: str) -> MemberRecord:
+def new_member(project: ProjectRecord, user: str, role: str, name: str | None, by: str) -> MemberRecord:
     return MemberRecord(project.id, member_id(user), project.workspace, user, role, now(), by, name)
 
 

@@ -139,7 +139,7 @@ class ProjectFolders(ABC):
                 pipeline.start_from_base(contract, contract.document, origin[0], by, source)
         self._files.sync_folder(databases.data_path.parent)
         size = origin[0].size if origin is not None and origin[0].snapshot else databases.size()
-        return ProjectSummary(pipeline.position.version, size, pipeline.updated, contract.hash)
+        return ProjectSummary(pipeline.position.version, size, pipeline.updated, contract.hash, contract.role_outlines)
 
     def replace(self, project: str, restored: Path) -> ProjectSummary:
         """Replace the files of a closed project by a restored folder. After a crash, `finish_restores` completes

@@ -223,6 +223,19 @@ class Forbidden(ShareliteError):
         self.message = f"this requires the role {needed}; you have {role or 'no role'}"
 
 
+class RoleNotUsable(Forbidden):
+    def __init__(self, why: str) -> None:
+        self.message = f"your role does not work in this project: {why}"
+
+
+class PartlyHidden(Forbidden):
+    def __init__(self, role: str) -> None:
+        self.message = (
+            f"this needs the whole project, and the role {role} hides a part of it; open it with `openStore`, "
+            "or ask an owner for the role reader"
+        )
+
+
 class LoginRequired(Forbidden):
     def __init__(self) -> None:
         self.message = "this requires a login; a link opens only its own project"

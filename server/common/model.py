@@ -181,6 +181,22 @@ class ValidationError(Struct, frozen=True, omit_defaults=True):
     pointer: str | None = None
 
 
+BUILT_IN_ROLES = ("reader", "editor", "owner")
+
+
+class GrantedRole(Struct, frozen=True):
+    """The role of a user in a project: a built-in one, one of the contract, or `custom` with its `rules`. Rules and
+    `parameters` are JSON objects as text."""
+
+    name: str
+    parameters: str = "{}"
+    rules: str | None = None
+
+    @property
+    def is_built_in(self) -> bool:
+        return self.name in BUILT_IN_ROLES
+
+
 class Mutation(Struct, frozen=True):
     """One requested write.
 
@@ -197,8 +213,10 @@ class Mutation(Struct, frozen=True):
     rejection: Rejection | None = None
     #: Size of the push in bytes.
     size: int = 0
-    #: What the user may edit, in the format of `sync/mutations/edit_rights.py`. None: everything.
-    edits: tuple[str, ...] | None = None
+    #: A role of the contract, which limits what the mutation may read and change. None: it may change everything.
+    role: GrantedRole | None = None
+    #: The selection of the store that made the mutation, as JSON. It may change only these rows.
+    only: str | None = None
     #: The client no longer waits for answers up to this counter (`firstIncomplete - 1` in RIFL, Raft dissertation
     #: section 6.3).
     acked: int = 0

@@ -13,7 +13,7 @@ from typing import Any
 
 from .errors import BadRequest, Rejected
 from .json_values import SAFE_INTEGER
-from .model import MutationId, ValidationError
+from .model import BUILT_IN_ROLES, MutationId, ValidationError
 
 MAX_BYTES = 200
 MAX_TITLE_CHARACTERS = 300
@@ -26,6 +26,10 @@ is_project_id = re.compile(rf"[0-9a-f]{{{ID_DIGITS}}}").fullmatch
 DEFAULT_WORKSPACE = "default"
 WORKSPACE_NAME = "[a-z0-9_-]{1,64}"
 is_workspace_name = re.compile(WORKSPACE_NAME).fullmatch
+#: The name of a role whose rules are in the grant itself.
+CUSTOM_ROLE = "custom"
+RESERVED_ROLES = (*BUILT_IN_ROLES, "member", CUSTOM_ROLE)
+ROLE_NAME = re.compile(r"[\w-]{1,64}")
 CONTRACT_NAME = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9._-]{0,62}[A-Za-z0-9])?")
 #: Unicode categories of invisible characters: control, format, surrogate, private use, unassigned, line and paragraph
 #: separators.
@@ -52,6 +56,16 @@ def split_project_name(name: str, default: str = DEFAULT_WORKSPACE) -> tuple[str
     """Workspace and name of `acme/Plan`. Without a slash, the workspace is `default`."""
     workspace, slash, rest = name.partition("/")
     return (workspace, rest) if slash else (default, name)
+
+
+def is_role_name(name: str) -> bool:
+    return ROLE_NAME.fullmatch(name) is not None
+
+
+def check_public(public: bool | str) -> None:
+    """Check what `public` of a project is set to. Raises BadRequest."""
+    if isinstance(public, str) and (public in RESERVED_ROLES or not is_role_name(public)):
+        raise BadRequest("public: expected true to let everyone read, false, or a role of the contract")
 
 
 def valid_workspace_name(name: str) -> str:

@@ -7,17 +7,21 @@ and fetches nothing from the network.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping
-from dataclasses import dataclass
-from functools import cached_property
+import json
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from functools import cached_property, lru_cache
 from typing import Any
 
+from ..common.errors import RoleNotUsable
+from ..common.model import GrantedRole
 from .contract_column import Column
 from .contract_document import ANNOTATIONS, Document
 from .contract_errors import ContractErrors, Schema, join
 from .contract_table import Table
 from .evolution.renames import check_former_names
 from .keywords import check_keywords, walk_schemas
+from .roles.role_rules import RoleRules, read_role, read_roles
 from .tables.stored_triggers import check_definitions
 from .tables.table_layout import TableLayout, updates_table
 from .tables.table_options import TableBuilder
@@ -27,6 +31,8 @@ from .validation.validation_limits import CONTRACT_WORK, VALIDATION_SECONDS, lim
 
 #: The most memory that one column takes in an open project (measured: 3 to 8 KiB).
 COLUMN_BYTES = 8 << 10
+#: Rules from grants that a contract keeps after reading them.
+CACHED_RULES = 16
 _TOP_LEVEL_KEYWORDS = frozenset(
     "$schema $id $comment $defs title description type properties required additionalProperties examples".split()
 )
@@ -46,6 +52,34 @@ class Contract:
     hash: str
     tables: Mapping[str, Table]
     number: int = 0
+    roles: Mapping[str, RoleRules] = field(default_factory=dict)
+
+    def rules_of(self, role: GrantedRole) -> RoleRules:
+        """The rules of a role that is not built in. Raises RoleNotUsable, which names nothing that is hidden."""
+        if role.rules is None:
+            if role.name not in self.roles:
+                raise RoleNotUsable(f"its contract has no role {role.name!r}")
+            return self.roles[role.name]
+        if (rules := self._read_custom_rules(role.rules)) is None:
+            raise RoleNotUsable("its rules do not fit the contract; `sharelite contract check --role` shows why")
+        return rules
+
+    @cached_property
+    def _read_custom_rules(self) -> Callable[[str], RoleRules | None]:
+        tables = self.tables  # a reference to `self` would keep a closed project's contract until the next collection
+
+        @lru_cache(CACHED_RULES)
+        def read(text: str) -> RoleRules | None:
+            errors = ContractErrors()
+            rules = read_role(json.loads(text), tables, "/role", errors)
+            return None if errors else rules
+
+        return read
+
+    @cached_property
+    def role_outlines(self) -> str:
+        """The `RoleOutline` of each role as a JSON object, for what is cached about a closed project."""
+        return json.dumps({name: rules.outline for name, rules in self.roles.items()})
 
     @property
     def inferred(self) -> bool:
@@ -105,9 +139,10 @@ class Contract:
             for table in tables.values():
                 _check_rows(table, errors)
                 _check_shared_texts(table, errors)
+        roles = read_roles(source.value.get("x-access", {}), tables, errors)
         errors.raise_if_any()
         digest = hashlib.sha256(source.text.encode()).hexdigest()
-        return cls(name, source.value, digest, tables, number)
+        return cls(name, source.value, digest, tables, number, roles)
 
 
 def _check_top_level(document: Schema, errors: ContractErrors) -> None:

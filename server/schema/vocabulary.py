@@ -144,6 +144,10 @@ TOP_KEYWORDS: Keywords = {
     "$defs": Keyword('"$defs": {"name": {"type": "string", "maxLength": 80}}', "Schemas for `$ref`, by name."),
     "$schema": Keyword('"$schema": "https://json-schema.org/draft/2020-12/schema"', "The only supported version."),
     "$id": Keyword('"$id": "https://example.com/signs.json"', "A name by which other files can refer to this one."),
+    "x-access": Keyword(
+        '"x-access": {"guest": {"*": {"read": true}}}',
+        "Roles that read or write only some tables, properties and rows.",
+    ),
 }
 #: The keywords of every schema. `$defs` can be in all of them, because a file can become a part of another one.
 KEYWORDS: Keywords = {
@@ -156,7 +160,7 @@ UNSUPPORTED_KEYWORDS = {
     "$dynamicRef": "is not supported; use $ref",
     "$id": "is allowed only at the top of a file",
     "$schema": "is allowed only at the top of a file",
-    "x-access": "is not enforced yet; remove it",
+    "x-access": "is allowed only at the top of the contract",
     "definitions": "belongs to an older draft; use $defs",
     "dependencies": "belongs to an older draft; use dependentRequired or dependentSchemas",
     "unevaluatedProperties": "is not supported; use additionalProperties",

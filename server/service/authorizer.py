@@ -15,31 +15,34 @@ from ..access.auth import (
     PERSONAL_PREFIX,
     Authenticate,
     Identity,
-    Role,
     personal_workspace,
     rate_limit_key,
 )
 from ..access.links import LINK_PREFIX, parse_link_token
+from ..access.roles import OWNER, READER, read_role_text
 from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import LinkRecord, MemberRecord, ProjectRecord, now
 from ..catalog.grant_registry import member_id
 from ..common.errors import RateLimited, Unauthenticated, Unavailable
+from ..common.model import GrantedRole
 from ..config import Limits
 from ..sync.sessions.rate_limit import RateLimiter
-from .permissions import ProjectRights
 
 
 class Grant(NamedTuple):
     """A role, and where it comes from. `stamp` identifies a member or link in its current state, for signed URLs."""
 
-    role: Role
+    role: GrantedRole
     source: Literal["token", "member", "link", "public"]
     stamp: str = ""
 
     @staticmethod
     def of(record: MemberRecord | LinkRecord) -> Grant:
         source: Literal["member", "link"] = "member" if isinstance(record, MemberRecord) else "link"
-        return Grant(record.role, source, f"{source[0]}{record.id}-{record.created}")
+        return Grant(read_role_text(record.role), source, f"{source[0]}{record.id}-{record.created}")
+
+
+OWNER_BY_TOKEN = Grant(OWNER, "token")
 
 
 class Authorizer:
@@ -112,9 +115,9 @@ class Authorizer:
         project, its role for the workspace, and `public`.
         """
         roles = (identity.project_role(project.id), identity.workspace_role(project.workspace))
-        if "owner" in roles:
-            return Grant("owner", "token")
-        grants = [Grant(role, "token") for role in roles if role is not None and role != "member"]
+        if OWNER in roles:
+            return OWNER_BY_TOKEN
+        grants = [Grant(role, "token") for role in roles if role is not None and role.name != "member"]
         stored: MemberRecord | LinkRecord | None = None
         if identity.is_signed_in:
             stored = self._grants.member(project.id, member_id(identity.user))
@@ -123,13 +126,8 @@ class Authorizer:
         if stored is not None:
             grants.insert(0, Grant.of(stored))
         if project.public:
-            grants.append(Grant("reader", "public"))
-        return max(grants, key=lambda grant: (grant.role == "owner", grant.role == "editor"), default=None)
-
-    def rights(self, identity: Identity, project: ProjectRecord) -> ProjectRights | None:
-        """None if the project is hidden from this caller."""
-        grant = self.grant(identity, project)
-        return None if grant is None else ProjectRights(grant.role, tuple(identity.edits.get(project.id, ())))
+            grants.append(Grant(READER if project.public is True else GrantedRole(str(project.public)), "public"))
+        return max(grants, key=lambda grant: (grant.role.name == "owner", grant.role.name == "editor"), default=None)
 
     def is_unchanged(self, project: str, stamp: str) -> bool:
         """Whether the member or link of a `Grant.stamp` still has that role."""

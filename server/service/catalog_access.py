@@ -6,12 +6,12 @@ import logging
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from ..access.auth import RANK, Identity
+from ..access.auth import Identity
 from ..catalog.catalog_records import ContractRecord
 from ..catalog.contract_registry import ProjectUpgrade
 from ..catalog.project_index import PageRequest, ProjectSelection
 from ..transfer.import_service import Import
-from .permissions import ServerAction, WorkspaceAction, require_action, require_in
+from .permissions import ServerAction, WorkspaceAction, require_action, require_in, role_name_in
 from .project_access import ProjectAccess
 from .services import Services
 
@@ -103,11 +103,12 @@ async def list_projects(
     """The projects for which `ProjectAccess.is_listed` holds, in one workspace or in all."""
     selection = ProjectSelection(
         everything=identity.admin,
-        workspaces=[name for name, role in identity.workspaces.items() if RANK[role]],
-        ids=[id for id in (*identity.projects, *identity.edits) if identity.project_role(id)],
+        workspaces=[name for name in identity.workspaces if role_name_in(identity, name) != "member"],
+        ids=list(identity.projects),
         member=identity.user,
         within=workspace,
     )
     found = await services.catalog.projects.page(selection, page)
     projects = [ProjectAccess(services, identity, record) for record in found.records]
-    return ProjectListing([project for project in projects if project.is_listed], found.next)
+    listed = [project for project in projects if project.is_listed and await project.has_usable_role()]
+    return ProjectListing(listed, found.next)

@@ -10,6 +10,7 @@ from contextlib import AsyncExitStack
 from typing import Any, Literal, NamedTuple
 
 from ..access.auth import ANONYMOUS_IDENTITY
+from ..access.roles import READER
 from ..catalog.catalog_records import ProjectRecord
 from ..common.errors import Damaged, Forbidden, NotFound, ShareliteError, Unauthenticated, Unavailable
 from ..processes.budget import Reservation
@@ -62,7 +63,7 @@ class SignedAccess(ProjectAccess):
     def require(self, action: ProjectAction) -> ProjectRights:
         if action is not ProjectAction.READ_SNAPSHOT:
             raise Forbidden(action.role, None)
-        return ProjectRights("reader", ())
+        return ProjectRights(READER, reads_everything=True, writes=False)
 
 
 class ExportedFile(NamedTuple):
@@ -86,7 +87,7 @@ class DownloadAccess:
     @property
     def is_public(self) -> bool:
         """Whether anyone can read the snapshots, without a token or a signature."""
-        return self._access.record.public
+        return self._access.record.public is True
 
     def store(self, action: ProjectAction = ProjectAction.DOWNLOAD) -> Snapshots:
         """The snapshots that this node stores."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import AsyncGenerator
 from contextlib import AsyncExitStack
 
@@ -11,11 +10,9 @@ from ..common.errors import CursorGone, Restoring, Unavailable
 from ..common.model import EncodedCommit
 from ..processes.budget import Reservation
 from ..project.project import Project
-from ..sync.mutations.edit_rights import unknown_edit_rights
 from .permissions import ProjectAction, ProjectRights
 from .project_access import ProjectAccess
 
-logger = logging.getLogger(__name__)
 PAGE_COMMITS = 100
 
 
@@ -52,15 +49,7 @@ class FeedAccess:
         """The rights with which a live session starts; it applies them to its mutations with `authorize_mutation`. Also
         raises as `Catalog.require_available`."""
         self._services.catalog.require_available(project)
-        rights = self._access.require(ProjectAction.FOLLOW)
-        for edit in unknown_edit_rights(rights.edits, project.contract.tables):
-            logger.info(
-                "the token of %s allows editing %s, which the contract does not have",
-                self._access.identity.user,
-                edit,
-                extra={"project": project.id},
-            )
-        return rights
+        return self._access.require(ProjectAction.LISTEN)
 
     async def follow(self, after: int | None) -> AsyncGenerator[EncodedCommit]:
         """Yield every commit after a version (None: from now on) once and in order, and reopen the project if it stops.

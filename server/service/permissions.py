@@ -5,25 +5,40 @@ from __future__ import annotations
 from enum import Enum
 from typing import Literal, NamedTuple
 
-from ..access.auth import RANK, Identity, Role, WorkspaceRole
-from ..common.errors import Forbidden, LoginRequired, NotFound, OperatorRequired, Unauthenticated
+from ..access.auth import Identity
+from ..common.errors import Forbidden, LoginRequired, NotFound, OperatorRequired, PartlyHidden, Unauthenticated
+from ..common.model import GrantedRole
+from ..schema.roles.role_rules import RoleOutline
 from ..sql.sql_requests import SqlRequest
 
 #: The roles in a workspace that allow creating projects there.
 CREATORS = ("member", "editor", "owner")
+RANK = {"any": 0, "reader": 1, "editor": 2, "owner": 3}
+BUILT_IN_OUTLINES = {
+    "reader": RoleOutline(reads_everything=True, writes=False),
+    "editor": RoleOutline(reads_everything=True, writes=True),
+    "owner": RoleOutline(reads_everything=True, writes=True),
+}
 
 
 class ProjectAction(Enum):
-    """An action on one project, with the lowest role that may perform it."""
+    """An action on one project, with the lowest role that may perform it.
 
-    VIEW = "reader", "get its title, contract and tables; stop being a member"
+    A role of the contract ranks as `reader` if it hides nothing. Otherwise it is below `reader`, and can perform only
+    the actions for `any` role. These must show it nothing but its scope.
+    """
+
+    VIEW = "any", "get its title; stop being a member"
+    LOAD = "reader", "get the contract and the rows of one's scope"
+    LISTEN = "reader", "receive the commits of one's scope, and presence"
+    LIST_TABLES = "reader", "get its tables, and the contracts of earlier versions"
     QUERY = "reader", "read rows with SQL, and search"
-    FOLLOW = "reader", "receive commits and presence"
+    FOLLOW = "reader", "read whole commits"
     DOWNLOAD = "reader", "get the database, exports, and the URLs of snapshots"
     READ_SNAPSHOT = "reader", "read the file of a snapshot; its signed URL is sufficient"
     READ_HISTORY = "reader", "list commits, named versions and differences"
     COPY = "reader", "fork it, or merge it into another project"
-    MUTATE = "editor", "send mutations; a reader may within their edit rights"
+    MUTATE = "editor", "send mutations; a role of the contract may within its rules"
     WRITE = "editor", "write rows with SQL, and import CSV"
     NAME_VERSIONS = "editor", "name versions, and change or remove the names"
     ROLL_BACK = "editor", "restore the rows of a version"
@@ -34,7 +49,7 @@ class ProjectAction(Enum):
     DROP_HISTORY = "owner", "drop its history before a version"
     DELETE = "owner", "delete it"
 
-    def __init__(self, role: Role, description: str) -> None:
+    def __init__(self, role: Literal["any", "reader", "editor", "owner"], description: str) -> None:
         self.role = role
 
 
@@ -80,13 +95,20 @@ def sql_action(request: SqlRequest) -> ProjectAction:
 
 
 class ProjectRights(NamedTuple):
-    """`edits`: what the user may edit despite the role `reader`."""
+    """A caller's role in a project, and its outline under the project's contract."""
 
-    role: Role
-    edits: tuple[str, ...]
+    role: GrantedRole
+    reads_everything: bool
+    writes: bool
 
-    def allow(self, action: ProjectAction) -> bool:
-        return RANK[self.role] >= RANK[action.role] or (action is ProjectAction.MUTATE and bool(self.edits))
+    def require(self, action: ProjectAction) -> None:
+        """Raises Forbidden."""
+        if action is ProjectAction.MUTATE and self.writes:
+            return
+        if not self.reads_everything and action.role == "reader":
+            raise PartlyHidden(self.role.name)
+        if RANK[action.role] > RANK[self.role.name if self.role.is_built_in else "reader"]:
+            raise Forbidden(action.role, self.role.name)
 
 
 def hidden_project(identity: Identity, project: str) -> Unauthenticated | NotFound:
@@ -108,9 +130,14 @@ def require_action(identity: Identity, action: ServerAction) -> None:
         raise _forbidden(action, "member in a workspace", None)
 
 
+def role_name_in(identity: Identity, workspace: str) -> str | None:
+    role = identity.workspace_role(workspace)
+    return None if role is None else role.name
+
+
 def is_allowed_in(identity: Identity, workspace: str, action: WorkspaceAction) -> bool:
     """Only the token decides, so the answer reveals nothing about the workspace."""
-    role: WorkspaceRole | None = identity.workspace_role(workspace)
+    role = role_name_in(identity, workspace)
     if action.role == "user":
         return identity.is_signed_in
     if action.role == "member":
@@ -121,10 +148,10 @@ def is_allowed_in(identity: Identity, workspace: str, action: WorkspaceAction) -
 def require_in(identity: Identity, workspace: str, action: WorkspaceAction) -> None:
     """Raises Forbidden."""
     if not is_allowed_in(identity, workspace, action):
-        raise _forbidden(action, f"{action.role} in the workspace {workspace!r}", identity.workspace_role(workspace))
+        raise _forbidden(action, f"{action.role} in the workspace {workspace!r}", role_name_in(identity, workspace))
 
 
-def _forbidden(action: ServerAction | WorkspaceAction, needed: str, role: WorkspaceRole | None) -> Forbidden:
+def _forbidden(action: ServerAction | WorkspaceAction, needed: str, role: str | None) -> Forbidden:
     """`user` and `admin` are no roles that a workspace could give, so their errors name none."""
     if action.role == "user":
         return LoginRequired()
@@ -133,4 +160,4 @@ def _forbidden(action: ServerAction | WorkspaceAction, needed: str, role: Worksp
 
 def can_create_projects(identity: Identity) -> bool:
     """Whether the caller can create projects in at least one workspace."""
-    return identity.admin or any(role in CREATORS for role in identity.workspaces.values())
+    return identity.admin or any(role_name_in(identity, workspace) in CREATORS for workspace in identity.workspaces)

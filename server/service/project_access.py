@@ -5,17 +5,27 @@
 
 from __future__ import annotations
 
+import json
 import logging
 import secrets
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, AsyncExitStack, nullcontext
+from collections.abc import AsyncIterator
+from contextlib import (
+    AbstractAsyncContextManager,
+    AbstractContextManager,
+    AsyncExitStack,
+    asynccontextmanager,
+    nullcontext,
+)
 from functools import cached_property, partial
 from typing import Any, Literal, NamedTuple
+
+import apsw
 
 from ..access.auth import Identity
 from ..catalog.catalog_records import MemberRecord, ProjectRecord
 from ..catalog.grant_registry import member_id
-from ..common.errors import Forbidden, NotFound, ShareliteError, Unauthenticated
-from ..common.model import ContractChange, Mutation, Outcome
+from ..common.errors import Forbidden, NotFound, RoleNotUsable, ShareliteError, Unauthenticated, Unavailable
+from ..common.model import ContractChange, GrantedRole, Mutation, Outcome
 from ..common.names import DEFAULT_WORKSPACE
 from ..processes.budget import ByteBudget
 from ..project.project import Project
@@ -23,12 +33,14 @@ from ..project.project_interfaces import CheckAccess
 from ..project.search.project_search import Hits, SearchQuery, find
 from ..project.sql.project_sql import wait_for_version
 from ..schema.contract import Contract
+from ..schema.roles.role_rules import RoleOutline
+from ..schema.roles.scope import Scope, bind_scope, check_granted_role
 from ..storage.project_summaries import ProjectSummary
-from ..sync.mutations.edit_rights import authorize_mutation
+from ..sync.mutations.write_rights import authorize_mutation
 from ..transfer.csv.csv_import import CsvImported, CsvOptions
 from ..transfer.new_keys import autoincrement_numbers
 from .authorizer import Grant
-from .permissions import ProjectAction, ProjectRights, WorkspaceAction, hidden_project, require_in
+from .permissions import BUILT_IN_OUTLINES, ProjectAction, ProjectRights, WorkspaceAction, hidden_project, require_in
 from .services import Services
 
 logger = logging.getLogger(__name__)
@@ -65,6 +77,8 @@ class ProjectAccess:
         #: As of the last check.
         self.record = record
         self._kept_open: Project | None = None
+        #: The last role of the contract that was looked up, for checks while the project is closed.
+        self._known_role: tuple[GrantedRole, RoleOutline] | None = None
 
     @staticmethod
     async def find(
@@ -93,9 +107,13 @@ class ProjectAccess:
 
         access = await services.catalog.look_up(find_visible)
         try:
+            if access._has_contract_role:
+                async with access._open() as opened:  # only its contract tells what the role allows
+                    await services.catalog.upgrade_contract(opened)
+                    access.require(action)
             access.require(action)
         except Forbidden as forbidden:
-            if action is ProjectAction.MUTATE and not identity.anonymous:
+            if action is ProjectAction.MUTATE and not isinstance(forbidden, RoleNotUsable) and not identity.anonymous:
                 raise MutationForbidden(forbidden, (await services.catalog.summary(access.id)).version) from None
             raise
         if index is not None:
@@ -117,12 +135,51 @@ class ProjectAccess:
             self.record = self.services.catalog.projects.get(self.id)
         except NotFound:
             raise hidden_project(self.identity, self.id) from None
-        rights = self.services.authorizer.rights(self.identity, self.record)
-        if rights is None:
+        grant = self.grant
+        if grant is None:
             raise hidden_project(self.identity, self.id)
-        if not rights.allow(action):
-            raise Forbidden(action.role, rights.role)
+        outline = BUILT_IN_OUTLINES.get(grant.role.name) or self._outline(grant.role)
+        rights = ProjectRights(grant.role, outline.reads_everything, outline.writes and not self.identity.anonymous)
+        rights.require(action)
         return rights
+
+    @property
+    def _has_contract_role(self) -> bool:
+        grant = self.grant
+        return grant is not None and not grant.role.is_built_in
+
+    def _outline(self, role: GrantedRole) -> RoleOutline:
+        """Raises RoleNotUsable, and Unavailable if the role has changed while the project is closed."""
+        if (project := self.services.catalog.opened(self.id)) is not None:
+            self._known_role = (role, project.contract.rules_of(role).outline)
+        if self._known_role is None or self._known_role[0] != role:
+            raise Unavailable("your role has just changed", 0.1)
+        return self._known_role[1]
+
+    async def has_usable_role(self) -> bool:
+        """Whether the caller's role exists in the project. For lists: it rarely opens a closed project."""
+        grant = self.grant
+        if grant is None or grant.role.is_built_in:
+            return grant is not None
+        try:
+            summary, outdated = await self.status()
+            if summary.roles is None or outdated or grant.role.rules is not None:
+                async with self._open():
+                    self._outline(grant.role)
+            elif (outline := json.loads(summary.roles).get(grant.role.name)) is None:
+                return False
+            else:
+                self._known_role = (grant.role, RoleOutline(*outline))
+        except (ShareliteError, apsw.Error, OSError) as problem:  # one project must not break a list
+            logger.info("project is not listed: %s", problem, extra=self.log_fields())
+            return False
+        return True
+
+    def scope(self, project: Project, action: ProjectAction, only: str | None = None) -> Scope:
+        """The caller's scope under the current contract of the held project. `only`: their selection as JSON. Raises
+        as `require` and `bind_scope`."""
+        user = None if self.identity.anonymous else self.identity.user
+        return bind_scope(project.contract, self.require(action).role, user, only)
 
     def checker(self, action: ProjectAction) -> CheckAccess:
         """For work that may wait so long that the caller loses access meanwhile."""
@@ -130,8 +187,14 @@ class ProjectAccess:
 
     def hold(self, action: ProjectAction) -> AbstractAsyncContextManager[Project]:
         """Check an action, and open the project for it. Raises as `require` and `Catalog.hold`."""
-        self.require(action)
-        return self._open()
+        return self._open() if self.require(action).role.is_built_in else self._open_and_check(action)
+
+    @asynccontextmanager
+    async def _open_and_check(self, action: ProjectAction) -> AsyncIterator[Project]:
+        """Opening a project can upgrade its contract, and so change the rules of a role."""
+        async with self._open() as project:
+            self.require(action)
+            yield project
 
     def _open(self) -> AbstractAsyncContextManager[Project]:
         if self._kept_open is not None and self._kept_open.ended is None:
@@ -168,7 +231,7 @@ class ProjectAccess:
 
     async def mutate(self, mutation: Mutation) -> Outcome:
         """Commit a mutation, or record why it is rejected. Raises NotProcessed."""
-        mutation = authorize_mutation(mutation, *self.require(ProjectAction.MUTATE), self.record.workspace)
+        mutation = authorize_mutation(mutation, self.require(ProjectAction.MUTATE).role, self.record.workspace)
         counter = self.services.metrics.mutations
         try:
             async with self._open() as project:
@@ -196,14 +259,14 @@ class ProjectAccess:
 
     async def contract(self, version: int | None) -> tuple[Contract, list[ContractChange]]:
         """The contract of a version (None: the current one), and the changes that led to it."""
-        async with self.hold(ProjectAction.VIEW) as project:
+        async with self.hold(ProjectAction.LOAD if version is None else ProjectAction.LIST_TABLES) as project:
             contract = await project.history.contract(version)
             changes = await project.history.contract_changes()
         return contract, [change for change in changes if version is None or change.version <= version]
 
     async def tables(self, version: int | None) -> tuple[Contract, dict[str, int]]:
         """The contract of a version, and the largest key until now of each table with `autoincrement`."""
-        async with self.hold(ProjectAction.VIEW) as project:
+        async with self.hold(ProjectAction.LIST_TABLES) as project:
             contract = await project.history.contract(version)
             counts = any(table.autoincrement for table in contract.tables.values())
             return contract, await project.read(autoincrement_numbers) if counts else {}
@@ -231,6 +294,11 @@ class ProjectAccess:
         return grant is not None and grant.source in ("token", "member")
 
     @property
+    def sees_everything(self) -> bool:
+        """Whether the caller may know the project's size and metadata, which can reveal what a role hides."""
+        return not self._has_contract_role or self.can(ProjectAction.QUERY)
+
+    @property
     def is_member(self) -> bool:
         """Whether the caller has a role that is stored on the project, even if their token grants more."""
         return self.identity.is_signed_in and self._member(self.identity.user) is not None
@@ -252,9 +320,17 @@ class ProjectAccess:
             self.require(ProjectAction.UPDATE)
             if changed.get("name") not in (None, self.record.name):
                 require_in(self.identity, self.record.workspace, WorkspaceAction.CREATE)
+            if isinstance(changed.get("public"), str):
+                await self.check_grantable(GrantedRole(changed["public"]))
             catalog.quotas.count_change(self.record.workspace, len(changed.get("meta", "")))
             self.record = await catalog.update(self.id, self.identity.user, **changed)
         logger.info("project updated", extra=self.log_fields())
+
+    async def check_grantable(self, role: GrantedRole) -> None:
+        """Check a role that an owner is about to grant. Raises BadRequest if it cannot work in this project."""
+        if not role.is_built_in:
+            async with self.hold(ProjectAction.SHARE) as project:
+                check_granted_role(project.contract, role)
 
     async def delete(self) -> None:
         self.require(ProjectAction.DELETE)

@@ -240,8 +240,8 @@ class SqlSession:
 
 def _allowed_mode(access: ProjectAccess, mode: Mode) -> Mode:
     """`immediate` blocks other writers, so it counts as a write. Callers who cannot write get `read_only`."""
-    rights = access.require(ProjectAction.WRITE if mode == "immediate" else ProjectAction.QUERY)
-    return mode if rights.allow(ProjectAction.WRITE) else "read_only"
+    access.require(ProjectAction.WRITE if mode == "immediate" else ProjectAction.QUERY)
+    return mode if access.can(ProjectAction.WRITE) else "read_only"
 
 
 def _may_continue(access: ProjectAccess, is_writing: bool) -> bool:

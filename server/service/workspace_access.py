@@ -70,9 +70,10 @@ class WorkspaceAccess:
             return access
 
         try:
-            return await self._catalog.look_up(find)
+            found = await self._catalog.look_up(find)
         except NotFound:
             return None
+        return found if await found.has_usable_role() else None
 
     async def create(
         self, settings: ProjectSettings, contract: str | dict[str, Any], origin: ForkOrigin | None
@@ -107,7 +108,7 @@ class WorkspaceAccess:
         lost access to it since."""
         record = None if request is None else await self._catalog.find_by_request(self.name, self._user, request)
         if record is not None:
-            ProjectAccess(self.services, self.identity, record).require(ProjectAction.VIEW)
+            await ProjectAccess.find(self.services, self.identity, record.id, ProjectAction.QUERY)
         return record
 
     async def _fork(self, origin: ForkOrigin, settings: ProjectSettings) -> ProjectRecord:

@@ -23,22 +23,24 @@ logger = logging.getLogger(__name__)
 
 SCHEMA = """
 CREATE TABLE IF NOT EXISTS seen(
-  project TEXT PRIMARY KEY, version INTEGER NOT NULL, size INTEGER NOT NULL, updated INTEGER NOT NULL, contract TEXT
+  project TEXT PRIMARY KEY, version INTEGER NOT NULL, size INTEGER NOT NULL, updated INTEGER NOT NULL, contract TEXT,
+  roles TEXT
 ) WITHOUT ROWID, STRICT
 """
-SELECT = "SELECT version, size, updated, contract FROM seen WHERE project=?"
-UPSERT = "INSERT OR REPLACE INTO seen(project, version, size, updated, contract) VALUES(?,?,?,?,?)"
+SELECT = "SELECT version, size, updated, contract, roles FROM seen WHERE project=?"
+UPSERT = "INSERT OR REPLACE INTO seen(project, version, size, updated, contract, roles) VALUES(?,?,?,?,?,?)"
 DELETE = "DELETE FROM seen WHERE project=?"
 
 
 class ProjectSummary(Struct, frozen=True):
     """Version of a project, size of its database in bytes, and time of its last commit in ms since 1970. `contract`:
-    the hash of its contract; None if the project was restored and not opened since."""
+    the hash of its contract; `roles`: its `role_outlines`. Both are None from a restore until the project is opened."""
 
     version: int
     size: int
     updated: int
     contract: str | None = None
+    roles: str | None = None
 
 
 class ProjectSummaries:

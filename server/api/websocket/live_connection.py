@@ -103,7 +103,8 @@ class LiveConnection:
         """Update the user's rights. The caller wakes the other clients, which may see a change of presence."""
         assert self._access is not None
         try:
-            self.session.set_rights(*self._access.require(ProjectAction.FOLLOW))
+            rights = self._access.require(ProjectAction.LISTEN)
+            self.session.set_rights(rights.role, rights.writes)
         except ShareliteError as problem:
             self.session.goodbye(problem)
         self._reserve_client_id()
@@ -181,14 +182,14 @@ class LiveConnection:
         session = self.session
         try:
             identity = await services.authorizer.identify(action.token, self._websocket)
-            self._access = access = await ProjectAccess.find(services, identity, self._id, ProjectAction.FOLLOW)
+            self._access = access = await ProjectAccess.find(services, identity, self._id, ProjectAction.LISTEN)
             remaining = identity.remaining_seconds
             expires = None if remaining is None else self._loop.time() + remaining
             if action.after_hello:
                 await self._greet(access, expires)
             else:
-                role, edits = access.require(ProjectAction.FOLLOW)
-                session.renew(identity.user, role, expires, edits)
+                rights = access.require(ProjectAction.LISTEN)
+                session.renew(identity.user, rights.role, rights.writes, expires)
                 self._reserve_client_id()
         except ShareliteError as problem:
             session.goodbye(problem)
@@ -199,16 +200,16 @@ class LiveConnection:
     async def _greet(self, access: ProjectAccess, expires: float | None) -> None:
         if self._project is None:
             self._stack.enter_context(access.connection())
-            self._project = await self._stack.enter_async_context(access.hold(ProjectAction.FOLLOW))
+            self._project = await self._stack.enter_async_context(access.hold(ProjectAction.LISTEN))
         project = self._project
         identity = access.identity
         feed = FeedAccess(access)
         cursor_gone = await feed.resume(project, *self.session.requested_cursor)
         snapshot = await DownloadAccess(access).describe_newest(self._websocket.scope.get("root_path", ""))
         # Changes of the rights are sent only to clients in the room. From here on this client is one of them.
-        role, edits = feed.admit(project)
+        rights = feed.admit(project)
         if self._room is None:
-            sender = Sender(identity.user, role, edits, identity.name)
+            sender = Sender(identity.user, rights.role.name, rights.writes, identity.name)
             self._room = self._sockets.enter(self, project, sender, rate_limit_key(identity, self._websocket))
         self.session.greet(
             Greeting(
@@ -220,10 +221,10 @@ class LiveConnection:
                 presence=self._room.presence,
                 user=identity.user,
                 user_name=identity.name,
-                role=role,
+                role=rights.role,
+                can_edit=rights.writes,
                 expires=expires,
                 snapshot=Raw(msgspec.json.encode(snapshot)),
-                edits=edits,
                 gone=cursor_gone,
                 workspace=access.record.workspace,
             )

@@ -244,7 +244,7 @@ class SqlConnection:
         self._counted.enter_context(access.connection())
         self._memory.transfer(access.memory, client)
         self._session = session = SqlSession(access)
-        role = session.check().role
+        role = session.check().role.name
         version, epoch = await session.open()
         limits = {"idle": WRITING.idle, "total": WRITING.total, "message": self._sql_sockets.settings.limits.frame}
         await self._send_message(

@@ -8,11 +8,10 @@ import os
 import secrets
 from collections.abc import Sequence
 from pathlib import Path
-from typing import get_args
 
 import click
 
-from ...access.auth import WorkspaceRole, is_valid_edit_right, is_valid_user
+from ...access.auth import is_valid_user
 from ...access.tokens import Grants, issue, load_keys
 from ...common.names import is_project_id, is_workspace_name
 from ..options import Duration
@@ -31,10 +30,9 @@ from ..options import Duration
 @click.option("--project", "projects", multiple=True, help="Grant the role in the project with this id; repeatable.")
 @click.option(
     "--role",
-    type=click.Choice(get_args(WorkspaceRole)),
-    help="A member of a workspace can only create projects. [default: editor, or reader with --edits]",
+    help="reader, editor, owner, or a role of the contract. A `member` of a workspace can only create projects. "
+    "[default: editor]",
 )
-@click.option("--edits", multiple=True, help="What a reader may edit: a table, a property or their own rows.")
 @click.option("--expires", default="8h", type=Duration(), show_default=True, help="How long it is valid: 30m, 8h, 7d.")
 def token(
     path: Path,
@@ -45,8 +43,7 @@ def token(
     admin: bool,
     workspaces: tuple[str, ...],
     projects: tuple[str, ...],
-    role: WorkspaceRole | None,
-    edits: tuple[str, ...],
+    role: str | None,
     expires: int,
 ) -> None:
     """Create an access token for a user and print it.
@@ -55,12 +52,10 @@ def token(
     Examples:
       sharelite token --key keys.json --create --user ada --admin
       sharelite token --key keys.json --user bob --name 'Bob Li' --workspace acme --expires 30m
-      sharelite token --key keys.json --user eva --project $PLAN --edits wall.status --edits comment@author
+      sharelite token --key keys.json --user eva --project $PLAN --role inspector
 
     \b
     Without --admin, --workspace and --project, the token opens the projects of which the user is a member.
-    In the last example, Eva can read the plan, change the status of walls, and create, change and delete
-    comments whose property `author` is her user name.
 
     \b
     The key file is JSON. Keep it secret. Each key is bound to one algorithm:
@@ -85,29 +80,20 @@ def token(
         raise click.UsageError(f"--kid: choose one of {', '.join(keys) or 'none: no key in this file can sign tokens'}")
     if not is_valid_user(user):
         raise click.UsageError(f"--user: {user!r} is empty, too long or reserved; choose another id")
-    click.echo(issue(keys[kid], kid, user, _grants(admin, workspaces, projects, role, edits), expires, name))
+    click.echo(issue(keys[kid], kid, user, _grants(admin, workspaces, projects, role), expires, name))
 
 
-def _grants(
-    admin: bool, workspaces: Sequence[str], projects: Sequence[str], role: WorkspaceRole | None, edits: Sequence[str]
-) -> Grants:
+def _grants(admin: bool, workspaces: Sequence[str], projects: Sequence[str], role: str | None) -> Grants:
     if invalid := next((each for each in workspaces if not is_workspace_name(each)), None):
         raise click.UsageError(f"--workspace: expected 1 to 64 lowercase letters, digits, - and _, got {invalid!r}")
     if invalid := next((each for each in projects if not is_project_id(each)), None):
         raise click.UsageError(f"--project: expected an id, got {invalid!r}; `sharelite projects list` shows the ids")
-    if invalid := next((edit for edit in edits if not is_valid_edit_right(edit)), None):
-        raise click.UsageError(f"--edits: expected a form like wall, wall.status or comment@author, got {invalid!r}")
-    if edits and role not in (None, "reader"):
-        raise click.UsageError(f"--edits applies to readers only, not to the role {role}")
-    if edits and not projects:
-        raise click.UsageError("--edits needs a --project")
     if role is not None and not (workspaces or projects):
         raise click.UsageError("--role needs a --workspace or a --project; for access to everything, use --admin")
-    granted = role or ("reader" if edits else "editor")
+    granted = role or "editor"
     grants = Grants(dict.fromkeys(workspaces, granted), admin=admin)
     if projects:
         if granted == "member":
             raise click.UsageError("--role member applies to workspaces only")
         grants.projects = dict.fromkeys(projects, granted)
-        grants.edits = {project: list(edits) for project in projects if edits}
     return grants

@@ -42,8 +42,12 @@ TEXT_UPDATES: Schema = {
 
 
 def updates_table(table: str, column: str) -> str:
-    """The name of the table with the updates of a shared text. Edit rights for the property include it."""
+    """The name of the table with the updates of a shared text. Rules for the property include it."""
     return f"{table}.{column}._updates"
+
+
+def is_updates_table(name: str) -> bool:
+    return name.endswith("._updates")
 
 
 @dataclass(frozen=True, slots=True)

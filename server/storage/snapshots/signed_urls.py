@@ -65,7 +65,7 @@ class Signer:
         expiry = _round_up(now + LIFE_SECONDS, STEP_SECONDS)
         if token_expires is not None and token_expires < expiry:
             expiry = min(expiry, _round_up(token_expires + TOKEN_GRACE_SECONDS, TOKEN_GRACE_SECONDS))
-        return f"{expiry}.{self._mac(f'{project}/{file}/{grant}', expiry)}" + (f".{grant}" if grant else "")
+        return f"{expiry}.{self.mac(f'{project}/{file}/{grant}', expiry)}" + (f".{grant}" if grant else "")
 
     def check(self, project: str, file: str, signature: str, now: float) -> Signed:
         """Raises SignatureInvalid."""
@@ -73,7 +73,7 @@ class Signer:
         mac, _, grant = rest.partition(".")
         known = expiry.isascii() and expiry.isdecimal() and len(expiry) <= 12
         # Always compare, in constant time, so that timing does not reveal what is wrong.
-        expected = self._mac(f"{project}/{file}/{grant}", int(expiry) if known else 0)
+        expected = self.mac(f"{project}/{file}/{grant}", int(expiry) if known else 0)
         right = hmac.compare_digest(expected.encode(), mac.encode())
         if not (right and known and len(signature) <= MAX_LENGTH) or signature.endswith("."):
             raise SignatureInvalid("the signature of this URL is invalid")
@@ -89,7 +89,8 @@ class Signer:
         query = "" if public else f"?s={self.sign(project, snapshot.file, now, token_expires, grant)}"
         return describe(snapshot, f"{root}/v1/snapshots/{project}/{snapshot.file}{query}")
 
-    def _mac(self, subject: str, number: int) -> str:
+    def mac(self, subject: str, number: int) -> str:
+        """Authenticates a text and a number. Other subjects than those of URLs must begin with a word of their own."""
         return _mac(self._key, subject, number)
 
 

@@ -38,7 +38,6 @@ from ..wire_format import encode_key
 from . import row_sql
 from .change_capture import ChangeCapture
 from .commit_limits import MAX_BYTES, check_commit_limits
-from .edit_rights import check_edit_rights
 from .function_transaction import Caller, Runner, Transaction, run_sql
 from .row_checks import RowChecks
 from .row_operations import RowOperations
@@ -269,8 +268,8 @@ class DryRun:
             plain = type(body) is Edit and len(body.operations) == 1 and not self._has_triggers
             is_single_update = plain and len(self._changes) == 1 and self._changes[0].op == "u"
             changes = self._checked_changes(start, is_single_update)
-            if mutation.edits is not None:
-                check_edit_rights(mutation.edits, mutation.user, changes, self._contract.tables, self._row)
+            if mutation.role is not None:
+                raise Rejected("forbidden", "roles of the contract cannot write yet")
         except (Rejected, UnicodeDecodeError) as problem:
             rejection = _as_rejected(problem).rejection()
             if not self._connection.in_transaction:

@@ -13,9 +13,9 @@ from collections.abc import Sequence
 from msgspec import Raw
 
 from ...common.errors import BadRequest, CursorGone, NotProcessed, RateLimited, ShareliteError, TooLarge
-from ...common.model import EncodedCommit, MutationId, Outcome, Rejection
+from ...common.model import EncodedCommit, GrantedRole, MutationId, Outcome, Rejection
 from ...config import Limits
-from ..mutations.edit_rights import FORBIDDEN, authorize_mutation
+from ..mutations.write_rights import FORBIDDEN, authorize_mutation
 from ..wire_format import decode_push, decode_push_id
 from . import session_messages
 from .changefeed import BehindTail, Changefeed, FeedMessage, build_frame
@@ -49,9 +49,8 @@ class ClientSession:
         self.client = ""
         self.user = ""
         self.user_name: str | None = None
-        self.role = ""
-        #: What the user may edit despite the role `reader`.
-        self.edits: tuple[str, ...] = ()
+        self.role = GrantedRole("reader")
+        self.can_edit = False
         self.cursor = 0
         self.presence_stamp = 0
         #: The cursor at which the feed of the latest `hello` started. Earlier commits are not sent.
@@ -97,7 +96,7 @@ class ClientSession:
         self.goodbye(NotTextFrame("messages are JSON text, not binary"))
 
     def _receive_push(self, text: str, now: float) -> Action | None:
-        mutation = decode_push(text, self.user, self.user_name) if self.sender.can_edit else None
+        mutation = decode_push(text, self.user, self.user_name) if self.can_edit else None
         id = decode_push_id(text) if mutation is None else mutation.id
         if id is None:
             raise BadRequest("a push over the websocket needs an id")
@@ -112,7 +111,7 @@ class ClientSession:
             self._answers.append((version, session_messages.rejected(id, version, FORBIDDEN)))
             return None
         self.in_flight += 1
-        return AdmitMutation(authorize_mutation(mutation, self.role, self.edits, self._workspace), id, self.cursor)
+        return AdmitMutation(authorize_mutation(mutation, self.role, self._workspace), id, self.cursor)
 
     def _receive_other(self, text: str, now: float) -> Action | None:
         message = session_messages.decode(text)
@@ -172,7 +171,7 @@ class ClientSession:
         self.user = greeting.user
         self.user_name = greeting.user_name
         self.role = greeting.role
-        self.edits = greeting.edits
+        self.can_edit = greeting.can_edit
         self._workspace = greeting.workspace
         self._expires = greeting.expires
         self._feed = greeting.feed
@@ -211,8 +210,7 @@ class ClientSession:
                 client=self.client,
                 user=self.user,
                 name=self.user_name,
-                role=self.role,
-                edits=self.edits,
+                role=self.role.name,
                 snapshot=greeting.snapshot,
             )
         )
@@ -225,7 +223,7 @@ class ClientSession:
     @property
     def sender(self) -> session_messages.Sender:
         """How other clients see this one."""
-        return session_messages.Sender(self.user, self.role, self.edits, self.user_name)
+        return session_messages.Sender(self.user, self.role.name, self.can_edit, self.user_name)
 
     @property
     def requested_cursor(self) -> tuple[int, str | None]:
@@ -233,20 +231,20 @@ class ClientSession:
         hello = self._hello
         return (0, None) if hello is None or hello.cursor is None else (hello.cursor, hello.digest)
 
-    def renew(self, user: str, role: str, expires: float | None, edits: tuple[str, ...] = ()) -> None:
+    def renew(self, user: str, role: GrantedRole, can_edit: bool, expires: float | None) -> None:
         """Process a new token on the open connection."""
         if user != self.user:
             self.goodbye(OtherUser())
         else:
             self._expires = expires
-            self.set_rights(role, edits)
+            self.set_rights(role, can_edit)
 
-    def set_rights(self, role: str, edits: tuple[str, ...]) -> None:
+    def set_rights(self, role: GrantedRole, can_edit: bool) -> None:
         """Set the rights of the user. Tells the client if they changed."""
-        if (role, edits) != (self.role, self.edits):
+        if (role, can_edit) != (self.role, self.can_edit):
             self.role = role
-            self.edits = edits
-            self._outbox.append(session_messages.rights(role, edits))
+            self.can_edit = can_edit
+            self._outbox.append(session_messages.rights(role.name))
             if self._presence is not None:
                 self._presence.update_rights(self)
 

@@ -46,7 +46,7 @@ class PresenceUpdate(Struct, frozen=True, gc=False):
 
     @property
     def is_reader(self) -> bool:
-        """Whether this is a visible client without edit rights."""
+        """Whether this is a visible client that cannot write."""
         return self.state is not None and not self.by.can_edit
 
 
@@ -60,7 +60,7 @@ class PresenceForwarder(Protocol):
 class PresenceFeed:
     """The sessions of one project by client id.
 
-    Clients without edit rights share one limit, because anyone can open many connections to a public project.
+    Clients that cannot write share one limit, because anyone can open many connections to a public project.
     """
 
     def __init__(self, limits: Limits, forwarder: PresenceForwarder | None = None) -> None:

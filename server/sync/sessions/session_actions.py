@@ -7,7 +7,7 @@ from typing import Literal
 from msgspec import Raw, Struct
 
 from ...common.errors import BadRequest, CursorGone, ShareliteError
-from ...common.model import Mutation, MutationId
+from ...common.model import GrantedRole, Mutation, MutationId
 from .changefeed import Changefeed
 from .presence import PresenceFeed
 
@@ -97,10 +97,10 @@ class Greeting(Struct, frozen=True):
     feed: Changefeed
     presence: PresenceFeed
     user: str
-    role: str
+    role: GrantedRole
+    can_edit: bool
     expires: float | None
     snapshot: Raw = Raw(b"null")
-    edits: tuple[str, ...] = ()
     gone: CursorGone | None = None
     workspace: str = ""
     user_name: str | None = None

@@ -72,14 +72,10 @@ class Sender(Struct, frozen=True, omit_defaults=True):
 
     user: str
     role: str
-    #: What the user may edit despite the role `reader`.
-    edits: tuple[str, ...] = ()
+    #: Whether the role may write anything.
+    can_edit: bool
     #: The display name.
     name: str | None = None
-
-    @property
-    def can_edit(self) -> bool:
-        return self.role != "reader" or bool(self.edits)
 
 
 class Welcome(Struct, frozen=True):
@@ -96,7 +92,6 @@ class Welcome(Struct, frozen=True):
     user: str
     name: str | None
     role: str
-    edits: tuple[str, ...] = ()
     type: str = "welcome"
     protocol: int = PROTOCOL
     snapshot: Raw = NO_SNAPSHOT
@@ -150,8 +145,8 @@ def accepted(id: MutationId, outcome: Outcome) -> str:
     return encode({"type": outcome.kind, "id": id, "version": outcome.version, **skipped})
 
 
-def rights(role: str, edits: tuple[str, ...]) -> str:
-    return encode({"type": "rights", "role": role, "edits": edits})
+def rights(role: str) -> str:
+    return encode({"type": "rights", "role": role})
 
 
 def reset(reason: str, snapshot: Raw = NO_SNAPSHOT) -> str:

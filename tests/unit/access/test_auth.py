@@ -26,6 +26,7 @@ from sharelite.access import tokens
 from sharelite.access.auth import Identity
 from sharelite.access.tokens import Grants, Keyring, KeysInvalid, issue, load_keys
 from sharelite.common.errors import TokenTooLarge, Unauthenticated
+from sharelite.common.model import GrantedRole
 
 PLAN = "a0" * 16
 SECRET = b"0123456789abcdef0123456789abcdef"
@@ -162,7 +163,7 @@ def test_a_withdrawn_key_is_trusted_for_minutes_and_without_the_key_set_for_an_h
         ("a user with a line break", {"sub": "ada\nbob"}),
         ("the name of those without a token", {"sub": "anonymous"}),
         ("the user of a link", {"sub": "visitor:1"}),
-        ("an unknown role", {"projects": {PLAN: "root"}}),
+        ("a malformed role", {"projects": {PLAN: "no name"}}),
         ("a role that is a list", {"projects": {PLAN: ["owner"]}}),
         ("a pattern of projects", {"projects": {"team-*": "owner"}}),
         ("a pattern of workspaces", {"workspaces": {"*": "owner"}}),
@@ -260,19 +261,21 @@ def test_an_oversized_token_is_refused_with_that_reason(tmp_path: Path) -> None:
         identify(keyring(tmp_path), signed({"projects": projects}))
 
 
-def test_a_token_can_grant_partial_edit_rights(tmp_path: Path) -> None:  # P6
-    eva = identify(keyring(tmp_path), signed({"edits": {PLAN: ["wall", "comment@author"]}}))
-    assert (eva.project_role(PLAN), eva.edits) == ("reader", {PLAN: ["wall", "comment@author"]})
+def test_a_token_can_grant_a_role_of_the_contract_with_parameters(tmp_path: Path) -> None:  # P30
+    claims = {"projects": {PLAN: {"role": "contractor", "layers": ["L3"]}}, "workspaces": {"acme": "guest"}}
+    eva = identify(keyring(tmp_path), signed(claims))
+    assert eva.project_role(PLAN) == GrantedRole("contractor", '{"layers":["L3"]}')
+    assert eva.workspace_role("acme") == GrantedRole("guest")
 
 
 @pytest.mark.parametrize(
-    "edits",
-    [["wall"], {"plan": ["wall"]}, *({PLAN: each} for each in ("wall", [3], [""], None, ["wall@"], ["\ud800"]))],
+    "role",
+    [["guest"], "", "custom", "member", {}, {"role": 3}, {"role": "editor", "a": 1}, {"role": "guest", "user": "bob"}],
     ids=repr,
 )
-def test_a_token_with_invalid_edit_rights_is_rejected(tmp_path: Path, edits: Any) -> None:  # P1, P6
+def test_a_token_with_a_malformed_role_is_rejected(tmp_path: Path, role: Any) -> None:  # P1, P30
     with pytest.raises(Unauthenticated):
-        identify(keyring(tmp_path), signed({"edits": edits}))
+        identify(keyring(tmp_path), signed({"projects": {PLAN: role}}))
 
 
 @pytest.mark.parametrize("is_trusted", [True, False])

@@ -10,7 +10,7 @@ import msgspec
 from msgspec import UNSET, Meta, Struct, UnsetType, field
 from msgspec.structs import asdict, replace
 
-from ....access.auth import Role, WorkspaceRole
+from ....access.roles import RoleClaim
 from ....catalog.catalog_records import ProjectSettings, encode_meta
 from ....catalog.project_index import PageRequest, ProjectOrder
 from ....common.model import ContractChange
@@ -36,7 +36,8 @@ class ProjectInfo(Struct):
     since 1970; `connections`, `users`: open websockets and whose they are; `problem`: why the project is unreadable.
     `outdated`: it uses an older version of its contract; `sharelite contract push` shows why. `member`: you are a
     member, and can leave it. `names`: the display names of `by` and `users`, as far as they are known. With a link, or
-    because the project is public, you do not get `by`, `users` and `names`."""
+    because the project is public, you do not get `by`, `users` and `names`. With a role that hides something, you also
+    get no `meta`, `connections`, `version`, `size` and `updated`."""
 
     id: str
     workspace: str
@@ -44,10 +45,10 @@ class ProjectInfo(Struct):
     name: str | None
     meta: dict[str, Any]
     contract: str | None
-    public: bool
+    public: bool | str
     created: int
     by: str | None
-    role: Role | None
+    role: str | None
     member: bool
     connections: int
     users: list[str]
@@ -82,12 +83,13 @@ class Origin(Struct, forbid_unknown_fields=True):
 
 
 class ProjectDescription(Struct, forbid_unknown_fields=True, kw_only=True):
-    """What you choose for a new project."""
+    """What you choose for a new project. `public`: true lets everyone read it, and the name of a role of its contract
+    gives everyone that role."""
 
     title: str = ""
     name: str | None = None
     meta: dict[str, Any] = {}
-    public: bool = False
+    public: bool | str = False
 
     def settings(self, request: str | None = None) -> ProjectSettings:
         return ProjectSettings(
@@ -112,7 +114,7 @@ class ProjectUpdate(Struct, forbid_unknown_fields=True):
     title: str | UnsetType = UNSET
     name: str | UnsetType | None = UNSET
     meta: dict[str, Any] | UnsetType = UNSET
-    public: bool | UnsetType = UNSET
+    public: bool | str | UnsetType = UNSET
 
 
 class ProjectList(Struct):
@@ -166,7 +168,7 @@ class CurrentUser(Struct):
     user: str | None
     name: str | None
     admin: bool
-    workspaces: dict[str, WorkspaceRole]
+    workspaces: dict[str, RoleClaim]
     personal_workspace: str | None
     can_create: bool
 
@@ -241,7 +243,7 @@ async def delete_project(call: ProjectCall) -> None:
     await call.project.delete()
 
 
-@routes.get(PROJECT + "/contract", ProjectAction.VIEW)
+@routes.get(PROJECT + "/contract", ProjectAction.LOAD)
 async def get_contract(call: ProjectCall, query: VersionQuery) -> ProjectContract:
     """Get the contract of a project, or of an earlier version.
 
@@ -251,7 +253,7 @@ async def get_contract(call: ProjectCall, query: VersionQuery) -> ProjectContrac
     return ProjectContract(call.project.record.contract, contract.hash, contract.document, changes)
 
 
-@routes.get(PROJECT + "/tables", ProjectAction.VIEW)
+@routes.get(PROJECT + "/tables", ProjectAction.LIST_TABLES)
 async def list_tables(call: ProjectCall, query: VersionQuery) -> TableList:
     """List the tables of a project with their keys and references."""
     contract, numbers = await call.project.tables(query.version)
@@ -280,25 +282,28 @@ async def _info(call: RouteCall, project: ProjectAccess) -> ProjectInfo:
     """A project as the caller sees it. If its files are unreadable, it is listed with the problem."""
     record = project.record
     grant = project.grant
-    is_listed = project.is_listed
-    users = call.server.sockets.connected_users(record.id)
+    sees_everything = project.sees_everything
+    is_listed = project.is_listed and sees_everything
+    users = call.server.sockets.connected_users(record.id) if sees_everything else []
     named = [(record.by, project.creator_name), *users] if is_listed else []
     info = ProjectInfo(
         id=record.id,
         workspace=record.workspace,
         title=record.shown_title,
         name=record.name,
-        meta=msgspec.json.decode(record.meta),
+        meta=msgspec.json.decode(record.meta) if sees_everything else {},
         contract=record.contract,
         public=record.public,
         created=record.created,
         by=record.by if is_listed else None,
-        role=None if grant is None else grant.role,
+        role=None if grant is None else grant.role.name,
         member=project.is_member,
         connections=len(users),
         users=sorted({user for user, _ in users}) if is_listed else [],
         names={user: name for user, name in named if name is not None},
     )
+    if not sees_everything:
+        return info
     try:
         summary, outdated = await project.status()
     except Exception as error:

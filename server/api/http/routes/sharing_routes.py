@@ -2,19 +2,28 @@
 
 from __future__ import annotations
 
+import json
+from typing import Any
+
 from msgspec import Struct
 from msgspec.structs import asdict
 
-from ....access.auth import Role
+from ....access.roles import name_or_rules, read_role_text
 from ....catalog.catalog_records import LinkRecord, MemberRecord
 from ....service.permissions import ProjectAction
-from ....service.sharing_access import LinkRole
 from ..api_route import PROJECT, ProjectCall, RouteList
 from ..request_body import NonNegative
 
 #: The users of some identity providers contain slashes.
 MEMBER = "/members/{user:path}"
+#: The name of a role, or its rules.
+Role = str | dict[str, Any]
 routes = RouteList()
+
+
+def _role_and_parameters(text: str) -> tuple[Role, dict[str, Any]]:
+    role = read_role_text(text)
+    return name_or_rules(role), json.loads(role.parameters)
 
 
 class MemberInfo(Struct):
@@ -23,12 +32,13 @@ class MemberInfo(Struct):
     user: str
     name: str | None
     role: Role
+    parameters: dict[str, Any]
     created: int
     by: str
 
     @staticmethod
     def of(member: MemberRecord) -> MemberInfo:
-        return MemberInfo(member.user, member.name, member.role, member.created, member.by)
+        return MemberInfo(member.user, member.name, *_role_and_parameters(member.role), member.created, member.by)
 
 
 class MemberList(Struct):
@@ -36,9 +46,11 @@ class MemberList(Struct):
 
 
 class MemberUpdate(Struct, forbid_unknown_fields=True):
-    """`name`: for display in the list of members."""
+    """`role`: reader, editor, owner, a role of the contract, or the rules of one. `parameters`: the values of those
+    that its conditions use. `name`: for display in the list of members."""
 
     role: Role
+    parameters: dict[str, Any] = {}
     name: str | None = None
 
 
@@ -47,13 +59,14 @@ class LinkInfo(Struct):
 
     id: str
     role: Role
+    parameters: dict[str, Any]
     created: int
     by: str
     expires: int | None
 
     @staticmethod
     def of(link: LinkRecord) -> LinkInfo:
-        return LinkInfo(link.id, link.role, link.created, link.by, link.expires)
+        return LinkInfo(link.id, *_role_and_parameters(link.role), link.created, link.by, link.expires)
 
 
 class CreatedLink(LinkInfo):
@@ -67,9 +80,11 @@ class LinkList(Struct):
 
 
 class NewLink(Struct, forbid_unknown_fields=True):
-    """`expires`: milliseconds since 1970; without it, the link works until you revoke it."""
+    """`role`, `parameters`: as for a member, but never owner. `expires`: milliseconds since 1970; without it, the link
+    works until you revoke it."""
 
-    role: LinkRole
+    role: Role
+    parameters: dict[str, Any] = {}
     expires: NonNegative | None = None
 
 
@@ -86,9 +101,10 @@ async def list_members(call: ProjectCall) -> MemberList:
 async def put_member(call: ProjectCall, body: MemberUpdate) -> MemberInfo:
     """Add a member, or change their role.
 
-    If they become a reader, the editor links that they created are revoked.
+    The links that they created are revoked if those give more than the new role.
     """
-    return MemberInfo.of(await call.sharing.put_member(call.request.path_params["user"], body.role, body.name))
+    user = call.request.path_params["user"]
+    return MemberInfo.of(await call.sharing.put_member(user, body.role, body.parameters, body.name))
 
 
 @routes.delete(PROJECT + MEMBER, ProjectAction.VIEW)
@@ -109,7 +125,7 @@ async def list_links(call: ProjectCall) -> LinkList:
 @routes.post(PROJECT + "/links", ProjectAction.SHARE)
 async def create_link(call: ProjectCall, body: NewLink) -> CreatedLink:
     """Create a link: a token that opens this project only."""
-    link, token = await call.sharing.create_link(body.role, body.expires)
+    link, token = await call.sharing.create_link(body.role, body.parameters, body.expires)
     call.created(f"/v1/projects/{link.project}/links/{link.id}")
     return CreatedLink(**asdict(LinkInfo.of(link)), token=token)
 

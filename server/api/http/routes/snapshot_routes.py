@@ -136,13 +136,13 @@ async def get_database(call: ProjectCall, query: VersionQuery) -> Annotated[Resp
     downloads = call.downloads
     snapshot = await downloads.database(query.version)
     manifest = snapshot.manifest
-    role, edits = call.project.require(ProjectAction.DOWNLOAD)
+    role = call.project.require(ProjectAction.DOWNLOAD).role.name
     record = call.project.record
     headers = [
-        (b"cache-control", b"no-cache, no-transform" if record.public else b"private, no-cache, no-transform"),
+        (b"cache-control", b"no-cache, no-transform" if downloads.is_public else b"private, no-cache, no-transform"),
         (b"sharelite-version", str(manifest.version).encode()),
         (b"sharelite-epoch", manifest.epoch.encode()),
-        (b"sharelite-rights", json.dumps({"user": call.identity.user, "role": role, "edits": edits}).encode()),
+        (b"sharelite-rights", json.dumps({"user": call.identity.user, "role": role}).encode()),
         (b"content-disposition", f"attachment; filename*=UTF-8''{quote(record.label, safe='')}.db".encode()),
     ]
     return SnapshotResponse(downloads.store(), downloads.chunks, snapshot, headers, call.server.compressor)

@@ -7,9 +7,8 @@ from typing import Annotated, Any
 from msgspec import UNSET, Meta, Struct, UnsetType
 from msgspec.structs import asdict
 
-from ....access.auth import WorkspaceRole
 from ....catalog.quotas.workspace_quotas import Quotas
-from ....service.permissions import ServerAction, WorkspaceAction
+from ....service.permissions import ServerAction, WorkspaceAction, role_name_in
 from ....service.workspace_access import WorkspaceAccess, WorkspaceUsage
 from ..api_route import WORKSPACE, RouteCall, RouteList, WorkspaceCall
 from ..request_body import NonNegative, PageSize
@@ -27,7 +26,7 @@ class WorkspaceQuery(Struct):
 
 class ListedWorkspace(Struct):
     name: str
-    role: WorkspaceRole | None
+    role: str | None
 
 
 class WorkspaceList(Struct):
@@ -75,7 +74,7 @@ class WorkspaceUpdate(Struct, forbid_unknown_fields=True):
 async def list_workspaces(call: RouteCall, query: WorkspaceQuery) -> WorkspaceList:
     """List the workspaces in your token, or all if you are the operator."""
     names = call.catalog.workspaces(query.after, query.limit + 1)
-    page = [ListedWorkspace(name, call.identity.workspace_role(name)) for name in names[: query.limit]]
+    page = [ListedWorkspace(name, role_name_in(call.identity, name)) for name in names[: query.limit]]
     return WorkspaceList(page, page[-1].name if len(names) > len(page) else None)
 
 

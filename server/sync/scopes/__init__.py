@@ -1,0 +1,1 @@
+"""What a client with a scope gets of a project: its rights, its file and its feed."""
