@@ -309,7 +309,7 @@ class Sharelite(Starlette):
         exports = ExportService(files, data, settings.limits)
         texts = TextCompaction(catalog)
         backup = None if settings.backup is None else self._backup(settings.backup, node)
-        webhooks = stack.enter_context(closing(WebhookService(catalog, settings.webhooks)))
+        webhooks = stack.enter_context(closing(WebhookService(catalog, settings.webhooks, settings.limits)))
         authorizer = Authorizer(self._authenticate, catalog, settings.limits, settings.personal_workspaces)
         services = Services(
             catalog, authorizer, self.metrics, signer, node, imports, exports, texts, backup, webhooks, settings.limits

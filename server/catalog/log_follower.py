@@ -121,6 +121,10 @@ class LogFollower(ABC):
         take turns with projects that change."""
         return (record.id for record in self._catalog.projects.scan() if record.state == "ready")
 
+    def workspace_of(self, project: str, /) -> str:
+        """Whose turns a run uses. It must not raise."""
+        return self._catalog.workspace_of(project)
+
     def affects_all(self, problem: BaseException) -> bool:
         """Whether a failure would hit every project, so that all of them should wait."""
         return False
@@ -251,7 +255,7 @@ class LogFollower(ABC):
         else:
             if project not in self._ready:
                 self._ready.add(project)
-                self._turns.setdefault(self._catalog.workspace_of(project), OrderedDict())[project] = None
+                self._turns.setdefault(self.workspace_of(project), OrderedDict())[project] = None
             self._start_ready()
 
     def _start_ready(self) -> None:

@@ -6,7 +6,8 @@ import asyncio
 
 from ..catalog.catalog import Catalog
 from ..catalog.log_follower import LogFollower, Schedule
-from ..common.errors import ShareliteError
+from ..common.errors import ShareliteError, Unavailable
+from ..common.names import DEFAULT_WORKSPACE
 from ..config import WebhookPolicy
 from .webhook_queues import WebhookQueues
 from .webhook_registry import WebhookRegistry
@@ -14,8 +15,8 @@ from .webhook_sender import WebhookSender
 
 #: Requests that one webhook gets at the same time, each for another project.
 REQUESTS_PER_WEBHOOK = 4
-#: Webhooks that are served at the same time. This is many times what one workspace can have, so that its hanging
-#: receivers delay no others.
+#: Webhooks that are served at the same time. One workspace gets its share of them, so that its hanging receivers
+#: delay no others.
 CONCURRENT_WEBHOOKS = 256
 #: Stands for all webhooks that had events before this node became the leader.
 BACKLOG = "*"
@@ -47,6 +48,13 @@ class WebhookDelivery(LogFollower):
 
     def resume(self) -> list[str]:
         return [BACKLOG]
+
+    def workspace_of(self, id: str, /) -> str:
+        try:
+            webhook = self._registry.get(id)
+        except Unavailable:  # the run reports it
+            webhook = None
+        return DEFAULT_WORKSPACE if webhook is None else webhook.workspace
 
     async def run(self, id: str, /) -> float | None:
         await self._registry.current_catalog()

@@ -19,7 +19,8 @@ import certifi
 import h11
 from msgspec import Struct
 
-from ..config import WebhookPolicy
+from ..config import Limits, WebhookPolicy
+from ..processes.budget import SharedThreads
 from .webhook_addresses import NOT_ALLOWED, AllowedAddresses, Receiver
 from .webhook_registry import SECRET_PREFIX, WebhookRecord
 
@@ -46,13 +47,14 @@ class AddressNotAllowed(Exception):
 class WebhookSender:
     """Event loop's thread. Raises ValueError for an invalid network in the policy."""
 
-    def __init__(self, policy: WebhookPolicy) -> None:
+    def __init__(self, policy: WebhookPolicy, limits: Limits) -> None:
         self.allowed = AllowedAddresses(policy.networks)
         self._seconds = policy.timeout_seconds
         self._resolver = ThreadPoolExecutor(RESOLVER_THREADS, "resolve")
+        self._resolver_threads = SharedThreads(self._resolver, RESOLVER_THREADS, limits.workspace_share)
         self._tls_context = cache(_tls_context)
-        #: By host, so that a name server that hangs takes one thread.
-        self._lookups: dict[str, asyncio.Future[list[str]]] = {}
+        #: By workspace and host, so that a name server that hangs takes one thread of the workspace.
+        self._lookups: dict[tuple[str, str], asyncio.Future[list[str]]] = {}
 
     def close(self) -> None:
         self._resolver.shutdown(wait=False, cancel_futures=True)
@@ -60,9 +62,11 @@ class WebhookSender:
     async def send(self, webhook: WebhookRecord, id: str, body: str) -> DeliveryResult:
         """Redirects are failures, as the specification recommends."""
         receiver = Receiver.parse(webhook.url)
+        signature = signature_headers(webhook.secret, id, body)
         try:
             async with asyncio.timeout(self._seconds):
-                status = await self._post(receiver, signature_headers(webhook.secret, id, body), body.encode())
+                addresses = await self._resolve(webhook.workspace, receiver.host)
+                status = await self._post(receiver, addresses, signature, body.encode())
         except AddressNotAllowed:
             problem = f"{receiver.host} {NOT_ALLOWED}"
         except TimeoutError:
@@ -80,7 +84,7 @@ class WebhookSender:
             return DeliveryResult(False, status, f"the receiver responded with the status {status}; {advice}")
         return DeliveryResult(False, None, problem)
 
-    async def _post(self, receiver: Receiver, signature: dict[str, str], content: bytes) -> int:
+    async def _post(self, receiver: Receiver, addresses: list[str], signature: dict[str, str], content: bytes) -> int:
         """Returns the status of the response."""
         headers = {
             "host": receiver.authority,
@@ -92,7 +96,7 @@ class WebhookSender:
         }
         http = h11.Connection(h11.CLIENT, MAX_RESPONSE_BYTES)
         request = h11.Request(method="POST", target=receiver.target, headers=list(headers.items()))
-        reader, writer = await self._connect(receiver)
+        reader, writer = await self._connect(receiver, addresses)
         try:
             if writer.is_closing():  # uvloop would raise RuntimeError
                 raise ConnectionResetError
@@ -110,10 +114,9 @@ class WebhookSender:
         finally:
             writer.transport.abort()
 
-    async def _connect(self, receiver: Receiver) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        addresses = [address for address in await self._resolve(receiver.host) if address in self.allowed]
-        if not addresses:
-            raise AddressNotAllowed
+    async def _connect(
+        self, receiver: Receiver, addresses: list[str]
+    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         context = await asyncio.to_thread(self._tls_context) if receiver.is_secure else None
         name = receiver.host if receiver.is_secure else None
         *others, last = addresses[:MAX_ADDRESSES]
@@ -123,11 +126,17 @@ class WebhookSender:
                     return await asyncio.open_connection(address, receiver.port, ssl=context, server_hostname=name)
         return await asyncio.open_connection(last, receiver.port, ssl=context, server_hostname=name)
 
-    async def _resolve(self, host: str) -> list[str]:
-        if host not in self._lookups:
-            self._lookups[host] = asyncio.get_running_loop().run_in_executor(self._resolver, _addresses_of, host)
-            self._lookups[host].add_done_callback(lambda _: self._lookups.pop(host))
-        return await asyncio.shield(self._lookups[host])
+    async def _resolve(self, workspace: str, host: str) -> list[str]:
+        """The allowed addresses of a host. Raises AddressNotAllowed if there are none."""
+        key = workspace, host
+        if key not in self._lookups:
+            threads = self._resolver_threads.of(workspace)
+            self._lookups[key] = asyncio.get_running_loop().run_in_executor(threads, _addresses_of, host)
+            self._lookups[key].add_done_callback(lambda _: self._lookups.pop(key))
+        addresses = [address for address in await asyncio.shield(self._lookups[key]) if address in self.allowed]
+        if not addresses:
+            raise AddressNotAllowed
+        return addresses
 
 
 def signature_headers(secret: str, id: str, body: str) -> dict[str, str]:

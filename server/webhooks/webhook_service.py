@@ -9,7 +9,7 @@ from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import now
 from ..catalog.log_follower import LogFollower
 from ..common.errors import BadRequest, Conflict, NotFound, RateLimited
-from ..config import WebhookPolicy
+from ..config import Limits, WebhookPolicy
 from .catalog_events import CatalogEvents
 from .change_events import ChangeEvents
 from .webhook_delivery import WebhookDelivery
@@ -22,12 +22,12 @@ from .webhook_sender import DeliveryResult, WebhookSender
 class WebhookService:
     """Event loop's thread. Start `jobs`, and call `close` after they have ended."""
 
-    def __init__(self, catalog: Catalog, policy: WebhookPolicy) -> None:
+    def __init__(self, catalog: Catalog, policy: WebhookPolicy, limits: Limits) -> None:
         self._catalog = catalog
         self._policy = policy
         self._registry = registry = WebhookRegistry(catalog)
         self._queues = queues = WebhookQueues(catalog, registry, policy.max_pending)
-        self._sender = WebhookSender(policy)
+        self._sender = WebhookSender(policy, limits)
         #: Workspaces that are sending a test event.
         self._testing: set[str] = set()
         catalog_events = CatalogEvents(catalog, registry, queues)

@@ -18,6 +18,7 @@ from sharelite.webhooks.webhook_queues import WebhookQueues
 from sharelite.webhooks.webhook_registry import WebhookRegistry
 from tests.support.command_line import error_of, output_of
 from tests.support.server_thread import NOTES, TIMEOUT, ServerThread
+from tests.support.tenants import login
 from tests.support.waiting import wait_for
 from tests.support.webhook_receiver import QUICK, WebhookReceiver, webhook_receiver
 
@@ -135,6 +136,27 @@ def test_a_hanging_receiver_delays_no_other(
 
         assert hanging.state(server.http)["last_failure"] is None
         server.http.delete(hanging.webhook).raise_for_status()
+
+
+def test_hanging_receivers_get_only_the_share_of_their_workspace(
+    tmp_path: Path, receiver: WebhookReceiver, monkeypatch: pytest.MonkeyPatch
+) -> None:  # F7
+    monkeypatch.setattr("sharelite.webhooks.webhook_delivery.CONCURRENT_WEBHOOKS", 2)
+    with (
+        ServerThread(tmp_path, token="root", authenticate=login, webhooks=QUICK) as server,
+        webhook_receiver() as first,
+        webhook_receiver() as second,
+    ):
+        for hanging in (first, second):
+            hanging.default = "hang"
+            hanging.subscribe(server.http, "evil")
+        receiver.subscribe(server.http, "acme")
+        create(server, "evil")
+        wait_for(lambda: first.attempts or second.attempts)
+
+        receiver.wait_for(create(server, "acme"), "project.created")
+
+        assert len(first.attempts + second.attempts) == 1
 
 
 def test_a_full_queue_drops_its_oldest_events(tmp_path: Path, receiver: WebhookReceiver) -> None:  # F6

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import socket
 import ssl
+import threading
+from contextlib import closing
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -16,6 +18,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from msgspec.structs import replace
 
 from sharelite.common.errors import BadRequest
+from sharelite.config import Limits
 from sharelite.webhooks.webhook_addresses import AllowedAddresses
 from sharelite.webhooks.webhook_registry import WebhookRecord
 from sharelite.webhooks.webhook_sender import DeliveryResult, WebhookSender
@@ -28,7 +31,7 @@ PRIVATE = """0.0.0.0 10.0.0.1 100.100.100.200 127.0.0.2 168.63.129.16 169.254.16
 
 def send(receiver: WebhookReceiver, *urls: str, seconds: float = 60) -> list[DeliveryResult]:
     async def send_all() -> list[DeliveryResult]:
-        sender = WebhookSender(replace(QUICK, timeout_seconds=seconds))
+        sender = WebhookSender(replace(QUICK, timeout_seconds=seconds), Limits())
         try:
             webhooks = [WebhookRecord("", "", url, receiver.secret, "", 0, "") for url in urls]
             return [await sender.send(webhook, "msg_1", '{"text":"港"}') for webhook in webhooks]
@@ -69,6 +72,31 @@ def test_a_request_goes_to_the_address_that_was_checked(monkeypatch: pytest.Monk
         first, second = send(receiver, url, url)
     assert first.ok and "no public address" in str(second.problem)
     assert [attempt.host for attempt in receiver.attempts] == [url.removeprefix("http://")]
+
+
+def test_hanging_name_servers_of_a_workspace_delay_no_other(monkeypatch: pytest.MonkeyPatch) -> None:  # F7
+    proceed = threading.Event()
+
+    def resolve(host: str, *_: Any, **__: Any) -> list[Any]:
+        if host != "acme.example":
+            proceed.wait(60)
+        return []
+
+    async def scenario(sender: WebhookSender) -> None:
+        def post(workspace: str, host: str) -> asyncio.Task[DeliveryResult]:
+            webhook = WebhookRecord("", workspace, f"http://{host}.example", "", "", 0, "")
+            return asyncio.create_task(sender.send(webhook, "msg_1", "{}"))
+
+        hanging = [post("evil", host) for host in ("a", "b", "c", "acme")]
+        assert "no public address" in str((await post("acme", "acme")).problem)
+        assert not any(each.done() for each in hanging)
+        proceed.set()
+        await asyncio.gather(*hanging)
+
+    monkeypatch.setattr(socket, "getaddrinfo", resolve)
+    monkeypatch.setattr("sharelite.webhooks.webhook_sender.RESOLVER_THREADS", 2)
+    with closing(WebhookSender(QUICK, Limits())) as sender:
+        asyncio.run(scenario(sender))
 
 
 @pytest.mark.parametrize(
