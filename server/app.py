@@ -52,7 +52,7 @@ from .common.model import Commit, Result, Statement
 from .config import LOOPBACK_HOSTS, BackupPolicy, Limits, Settings, SnapshotPolicy, WebhookPolicy
 from .project.sql.isolated_validation import validate_in_query_processes
 from .project.sql.queries import QueryProcesses
-from .project.workers import READ_THREADS, WRITE_THREADS, Workers
+from .project.workers import READ_THREADS, REQUEST_THREADS, WRITE_THREADS, Workers
 from .replication.cluster_node import ClusterNode
 from .replication.forwarded_requests import ForwardedRequest
 from .replication.joining import resolve_identity
@@ -282,7 +282,8 @@ class Sharelite(Starlette):
             set_up_thread = partial(validate_in_query_processes, queries, asyncio.get_running_loop())
             writes = stack.enter_context(ThreadPoolExecutor(WRITE_THREADS, "write", set_up_thread))
             reads = stack.enter_context(ThreadPoolExecutor(READ_THREADS, "read"))
-            workers = Workers.create(writes, reads, queries, in_cluster=cluster is not None, limits=limits)
+            requests = stack.enter_context(ThreadPoolExecutor(REQUEST_THREADS, "request"))
+            workers = Workers.create(writes, reads, requests, queries, in_cluster=cluster is not None, limits=limits)
             chunk_worker = stack.enter_context(closing(ChunkWorker(data / "chunks")))
             finish_leaving(Files(), data)
             files = Files(in_cluster=cluster is not None)

@@ -13,6 +13,7 @@ import msgspec
 
 from ..common.errors import Unavailable
 from ..common.model import Change, Key, Operation
+from ..processes.request_threads import caller_threads
 from ..project.project import Project
 from ..project.readers import Readers
 from ..sync.log.apply_changes import SYSTEM_ERRORS
@@ -63,7 +64,7 @@ class CatalogRows:
                 readers.release(reader)
 
     async def read(self, function: Callable[[apsw.Connection], T]) -> T:
-        """Run longer queries on a reader thread. Raises Unavailable."""
+        """Run longer queries on the caller's threads; outside of requests, on a reader thread. Raises Unavailable."""
         if self._own is None:
             raise Unavailable("the catalog is not open yet")
         readers = self._own.readers
@@ -76,7 +77,8 @@ class CatalogRows:
                 readers.release(reader)
 
         with _reporting_errors(readers):
-            return await readers.run_cleanup(with_reader)  # lists must work on a full disk, even if they are behind
+            # Lists must work on a full disk, even if they are behind.
+            return await readers.run_cleanup(with_reader, threads=caller_threads.get())
 
     def _on_commits(self) -> None:
         assert self._own is not None

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
+from concurrent.futures import Executor
 from contextlib import AbstractAsyncContextManager, suppress
 from typing import Any, Protocol
 
@@ -22,6 +23,7 @@ from ..common.errors import (
     TooLarge,
 )
 from ..common.model import Mutation, Outcome
+from ..processes.request_threads import offload, using_threads
 from . import mutation_codec
 from .cluster_replicator import ClusterReplicator
 from .node_links import INTERNAL, NodeLinks, RemoteError, Unreachable
@@ -56,6 +58,7 @@ class LocalProject(Protocol):
     """A project that is open on this node."""
 
     id: str
+    request_threads: Executor
 
     def submit(self, mutation: Mutation) -> asyncio.Future[Outcome]: ...
     async def wait_for_version(self, version: int) -> None: ...
@@ -206,9 +209,10 @@ class Forwarding:
         """Run a mutation that another node forwarded to this leader."""
         if not self._cluster.leading:
             raise WrongNode
-        mutation: Mutation = await offload_if_large(mutation_codec.decode, request.mutation, len(request.mutation))
         try:
             async with self._hold(request.project) as project:
+                with using_threads(project.request_threads):
+                    mutation = await offload_if_large(mutation_codec.decode, request.mutation, len(request.mutation))
                 return mutation_codec.encode(await asyncio.shield(project.submit(mutation)))
         except NotLeading:
             raise WrongNode from None
@@ -216,7 +220,7 @@ class Forwarding:
 
 async def offload_if_large(function: Callable[[Any], Any], value: Any, size: int) -> Any:
     """Call a function, on a worker thread if the value is large."""
-    return await asyncio.to_thread(function, value) if size > LARGE_BYTES else function(value)
+    return await offload(function, value) if size > LARGE_BYTES else function(value)
 
 
 def _local_error(error: RemoteError) -> NotProcessed:

@@ -166,7 +166,7 @@ class SharedThreads(Divisible, Executor):
         self._waiting: deque[tuple[Future[Any], Callable[[], Any]]] = deque()
 
     def _new_part(self, total: int) -> Self:
-        return self if total == self._total else type(self)(self._pool, total, self._workspace_share, is_part=True)
+        return self if total == self._total else type(self)(self, total, self._workspace_share, is_part=True)
 
     def submit(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         if not self._is_part:

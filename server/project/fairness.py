@@ -7,9 +7,12 @@ from collections import deque
 from collections.abc import Callable
 
 from ..common.names import DEFAULT_WORKSPACE
+from ..config import KIB
 
 #: Steps in one pass of the event loop. More of them cost less, but delay the other projects.
 STEPS_PER_PASS = 4
+#: Messages of a workspace's sockets that need no turn in one pass. Each KiB counts as one more.
+MESSAGES_PER_PASS = 16
 
 
 class FairScheduler:
@@ -24,6 +27,8 @@ class FairScheduler:
         #: By workspace and project, in the order in which they are served.
         self._waiting: dict[str, dict[str, deque[Callable[[], object]]]] = {}
         self._scheduled = False
+        #: By workspace, in the current pass.
+        self._messages: dict[str, int] = {}
 
     def run(self, project: str, step: Callable[[], object], workspace: str = DEFAULT_WORKSPACE) -> None:
         """Schedule `step` for a later pass."""
@@ -37,6 +42,14 @@ class FairScheduler:
         turn = asyncio.Event()
         self.run(project, turn.set, workspace)
         await turn.wait()
+
+    def count_message(self, workspace: str, size: int) -> bool:
+        """Whether a message may be handled at once. A turn for each would delay every edit, and split its batches."""
+        if not self._messages:
+            asyncio.get_running_loop().call_soon(self._messages.clear)
+        earlier = self._messages.get(workspace, 0)
+        self._messages[workspace] = earlier + 1 + size // KIB
+        return earlier < MESSAGES_PER_PASS
 
     def _run_pass(self) -> None:
         try:

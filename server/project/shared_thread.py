@@ -22,8 +22,8 @@ T = TypeVar("T")
 #: its current call is slow, and the others go on without it.
 TURN_SECONDS = 0.01
 
-#: A function and the future of its result.
-Call = tuple[Callable[[], Any], asyncio.Future[Any]]
+#: A function, the future of its result, and the threads that it uses outside of a group.
+Call = tuple[Callable[[], Any], asyncio.Future[Any], Executor]
 
 
 class SharedThread:
@@ -40,32 +40,44 @@ class SharedThread:
         self._turn: tuple[deque[Call], asyncio.TimerHandle] | None = None
         #: Each of these resolves the future of a finished call. Worker threads append to it.
         self._finished: deque[Callable[[], None]] = deque()
+        #: The slow calls that have kept the thread of their group, each with the threads of its workspace.
+        self._slow: dict[asyncio.Future[Any], Executor] = {}
 
-    async def run(self, function: Callable[..., T], /, *args: object) -> T:
-        """Run a function in the next group. A cancelled caller gets CancelledError only after it has returned."""
+    async def run(self, function: Callable[..., T], /, *args: object, threads: Executor | None = None) -> T:
+        """Run a function in the next group. A cancelled caller gets CancelledError only after it has returned.
+
+        `threads`: the caller's part of the executor. While one of its calls is slow, the others run there, or they
+        could take all threads one by one.
+        """
         future = UncancellableFuture[T]()
-        self._waiting.append((partial(function, *args), future))
-        if len(self._waiting) == 1:  # after the other calls of this pass of the loop
-            asyncio.get_running_loop().call_soon(self._start_turn)
+        threads = threads or self._executor
+        call = partial(function, *args), future, threads
+        if threads in self._slow.values():
+            self._submit(deque([call]), threads)
+        else:
+            self._waiting.append(call)
+            if len(self._waiting) == 1:  # after the other calls of this pass of the loop
+                asyncio.get_running_loop().call_soon(self._start_turn)
         return await future
 
     def _start_turn(self) -> None:
         if self._turn is None and self._waiting:
             group = deque(_take_all(self._waiting))
-            self._turn = group, asyncio.get_running_loop().call_later(2 * self._turn_seconds, self._on_slow_call, group)
-            self._submit(group)
+            loop = asyncio.get_running_loop()
+            self._turn = group, loop.call_later(2 * self._turn_seconds, self._on_slow_call, group, list(group))
+            self._submit(group, self._executor)
 
-    def _submit(self, group: deque[Call]) -> None:
+    def _submit(self, group: deque[Call], threads: Executor) -> None:
         try:
-            self._executor.submit(self._work, group, asyncio.get_running_loop())
+            threads.submit(self._work, group, asyncio.get_running_loop())
         except RuntimeError as problem:  # the executor has shut down, or cannot start a thread
-            for _, future in _take_all(group):
+            for _, future, _ in _take_all(group):
                 future.set_exception(problem)
 
     def _work(self, group: deque[Call], loop: asyncio.AbstractEventLoop) -> None:
         """Worker thread."""
         deadline = time.monotonic() + self._turn_seconds
-        for function, future in _take_all(group):
+        for function, future, _ in _take_all(group):
             try:
                 self._finished.append(partial(future.set_result, function()))
             except BaseException as problem:
@@ -74,11 +86,16 @@ class SharedThread:
                 break
         loop.call_soon_threadsafe(self._end_turn, group)
 
-    def _on_slow_call(self, group: deque[Call]) -> None:
+    def _on_slow_call(self, group: deque[Call], calls: list[Call]) -> None:
         """Give each waiting call a thread of its own: they may be slow too, and the delays must not add up."""
-        for call in (*_take_all(group), *_take_all(self._waiting)):
-            self._submit(deque([call]))
+        waiting = {call[1]: call for call in (*_take_all(group), *_take_all(self._waiting))}
+        for call in waiting.values():
+            self._submit(deque([call]), call[2])
         self._end_turn(group)
+        for _, future, threads in calls:
+            if future not in waiting and not future.done() and threads is not self._executor:
+                self._slow[future] = threads
+                future.add_done_callback(self._slow.pop)
 
     def _end_turn(self, group: deque[Call]) -> None:
         for resolve in _take_all(self._finished):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import time
 from collections.abc import AsyncGenerator, Callable, Mapping
@@ -14,6 +13,7 @@ from ..access.roles import READER
 from ..catalog.catalog_records import ProjectRecord
 from ..common.errors import Damaged, Forbidden, NotFound, ShareliteError, Unauthenticated, Unavailable
 from ..processes.budget import Reservation
+from ..processes.request_threads import offload
 from ..storage.snapshots.manifest import Snapshot
 from ..storage.snapshots.page_diff import differing
 from ..storage.snapshots.signed_urls import SignatureInvalid
@@ -106,7 +106,7 @@ class DownloadAccess:
     async def newest(self) -> Snapshot | None:
         """The newest snapshot; None if there is none yet. Raises Damaged."""
         store = self.store()
-        return store.newest() if store.is_newest_cached else await asyncio.to_thread(store.newest)
+        return store.newest() if store.is_newest_cached else await offload(store.newest)
 
     async def describe_newest(self, root: str) -> dict[str, Any] | None:
         """None if there is no snapshot, or it is damaged."""
@@ -134,7 +134,7 @@ class DownloadAccess:
 
     async def existing(self, version: int, hash: str) -> Snapshot:
         """A snapshot that this node or another one stores. Raises SnapshotGone, Unavailable."""
-        snapshot = await asyncio.to_thread(self.store().find, version, hash)
+        snapshot = await offload(self.store().find, version, hash)
         if snapshot is None:
             snapshot = await self._services.node.peer_snapshots.fetch_manifest(self._access.id, version, hash)
         if snapshot is None:
@@ -147,7 +147,7 @@ class DownloadAccess:
         Raises SnapshotGone, NotFound if it was never published, and Unavailable if an unreachable node may have it.
         """
         store = self.store(ProjectAction.READ_SNAPSHOT)
-        snapshot = await asyncio.to_thread(store.find, version, hash)
+        snapshot = await offload(store.find, version, hash)
         if snapshot is not None:
             return snapshot
         peers = self._services.node.peer_snapshots
@@ -155,7 +155,7 @@ class DownloadAccess:
             span = needed(snapshot)
             if span is None or await peers.fetch_range(snapshot, *span):
                 return snapshot
-        newest = await asyncio.to_thread(store.newest)
+        newest = await offload(store.newest)
         known = await self._services.catalog.was_published(self._access.id, version, hash)
         retired = known and newest is not None and newest.manifest.version >= version
         if not retired and peers.lost_node_recently():
@@ -179,7 +179,7 @@ class DownloadAccess:
                 manifests.append(snapshot.manifest)
             return differing(self.chunks, *manifests)
 
-        return await asyncio.to_thread(compare)
+        return await offload(compare)
 
     async def export(
         self, form: ExportFormat, at: int | None, excel: bool, client: str, memory: Reservation, stack: AsyncExitStack

@@ -40,6 +40,7 @@ from ..sync.mutations.write_rights import authorize_mutation
 from ..transfer.csv.csv_import import CsvImported, CsvOptions
 from ..transfer.new_keys import autoincrement_numbers
 from .authorizer import Grant
+from .fair_share import FairShare
 from .permissions import BUILT_IN_OUTLINES, ProjectAction, ProjectRights, WorkspaceAction, hidden_project, require_in
 from .services import Services
 
@@ -207,10 +208,14 @@ class ProjectAccess:
         """Whether the caller comes through a link or `public`. Guests get only a part of what the workspace may use."""
         return not self.is_listed
 
+    @cached_property
+    def share(self) -> FairShare:
+        return FairShare(self.services.catalog, self.record.workspace, self.id, self.is_guest)
+
     @property
     def memory(self) -> ByteBudget:
         """The budget for the caller's requests and responses."""
-        return self.services.catalog.memory.of(self.record.workspace, self.is_guest)
+        return self.share.memory
 
     def connection(self) -> AbstractContextManager[None]:
         """Count a socket or an event stream towards the quota of the workspace. Raises OverQuota."""

@@ -25,7 +25,7 @@ from sharelite.storage.snapshots.wal_overlay import WalOverlay
 
 def workers_on(pool: Executor, batches: int = MAX_BATCHES) -> Workers:
     """Workers that use one pool for everything."""
-    return Workers.create(pool, pool, QueryThreads(pool), batches)
+    return Workers.create(pool, pool, pool, QueryThreads(pool), batches)
 
 
 class InProcessChunkMaker:

@@ -12,11 +12,13 @@ from starlette.responses import Response
 from starlette.routing import Route
 from starlette.types import Receive, Scope, Send
 
-from ...access.auth import ANONYMOUS_IDENTITY, Identity
-from ...common.errors import Forbidden
+from ...access.auth import ANONYMOUS_IDENTITY, Identity, rate_limit_key
+from ...common.errors import Forbidden, ShareliteError
 from ...common.names import DEFAULT_WORKSPACE
+from ...processes.request_threads import using_threads
 from ...service.catalog_access import CatalogAccess
 from ...service.download_access import DownloadAccess
+from ...service.fair_share import FairShare
 from ...service.feed_access import FeedAccess
 from ...service.history_access import HistoryAccess
 from ...service.operator_access import OperatorAccess
@@ -25,7 +27,7 @@ from ...service.project_access import ProjectAccess
 from ...service.sharing_access import SharingAccess
 from ...service.sql_access import SqlAccess
 from ...service.workspace_access import WorkspaceAccess
-from .backend import MEMORY, Backend, backend
+from .backend import CLEANUP, MEMORY, Backend, backend
 from .error_responses import denial
 from .request_body import BinaryBody, JsonBody, query, read_json
 from .responses import json_response
@@ -147,9 +149,8 @@ class ApiRoute(Route):
     async def _serve(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive, send)
         server = backend(request)
-        if self._takes_turns:
-            await server.wait_for_turn(scope["path_params"])
         identity = ANONYMOUS_IDENTITY
+        share = None
         try:
             signed = await server.signed_access(request) if self.action is ProjectAction.READ_SNAPSHOT else None
             if signed is None:
@@ -158,16 +159,25 @@ class ApiRoute(Route):
             if isinstance(self.action, ServerAction):
                 require_action(identity, self.action)
                 call = RouteCall(server, request, identity)
+                share = server.share(request, identity)
             elif isinstance(self.action, WorkspaceAction):
                 call = WorkspaceCall(server, request, identity)
                 call.workspace.require(self.action)
-                scope[MEMORY] = server.catalog.memory.of(call.workspace.name)
+                share = server.share(request, identity, call.workspace.name)
             else:
                 call = ProjectCall(server, request, signed or await server.project(request, identity, self.action))
-                scope[MEMORY] = call.project.memory
+                share = call.project.share
+            if self._takes_turns:
+                await share.wait_for_turn()
+            scope[MEMORY] = share.memory
+            scope[CLEANUP].enter_context(using_threads(share.threads))
             response = await self._respond(call)
-        except Forbidden as forbidden:
-            raise denial(identity, forbidden) from None
+        except ShareliteError as problem:
+            if share is None:  # without a turn, denied clients could send requests faster than all others
+                await FairShare.of_stranger(server.catalog, rate_limit_key(ANONYMOUS_IDENTITY, request)).wait_for_turn()
+            if isinstance(problem, Forbidden):
+                raise denial(identity, problem) from None
+            raise
         await response(scope, receive, send)
 
     async def _respond(self, call: RouteCall) -> Response:

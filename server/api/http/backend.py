@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import re
 from collections import Counter
-from collections.abc import Mapping
 from contextlib import ExitStack
 from typing import get_args
 
@@ -13,10 +12,10 @@ from starlette.requests import Request
 
 from ...access.auth import ANONYMOUS_IDENTITY, Identity, rate_limit_key
 from ...common.errors import BadRequest, ProjectStopped, RateLimited, ShareliteError, Unauthenticated, Unavailable
-from ...common.names import DEFAULT_WORKSPACE
 from ...config import Settings
 from ...processes.budget import Reservation
 from ...service.download_access import SignedAccess
+from ...service.fair_share import FairShare
 from ...service.permissions import ProjectAction
 from ...service.project_access import ProjectAccess, ReadLevel
 from ...service.services import Services
@@ -30,7 +29,7 @@ IDENTITY = "sharelite.identity"
 #: Scope keys for the client's name in limits, once it is known, and for the ExitStack that ends with the request.
 CLIENT = "sharelite.client"
 CLEANUP = "sharelite.cleanup"
-#: Scope key for the part of the memory that a request uses, once its workspace is known.
+#: Scope key for the part of the memory that a request uses, once its caller is known.
 MEMORY = "sharelite.memory"
 #: Consistency levels of reads, set by query or header.
 LEVELS: dict[str, ReadLevel] = {level: level for level in get_args(ReadLevel)}
@@ -64,11 +63,9 @@ class Backend:
         self.sql_sockets.disconnect(project, problem)
         self.services.wake()
 
-    async def wait_for_turn(self, path_params: Mapping[str, str]) -> None:
-        """Hundreds of requests for one workspace or project must not delay the others (SPEC W11)."""
-        project = path_params.get("project", "")
-        workspace = self.catalog.workspace_of(project) if project else path_params.get("workspace", DEFAULT_WORKSPACE)
-        await self.catalog.scheduler.wait_for_turn(project, workspace)
+    def share(self, request: Request, identity: Identity, workspace: str | None = None) -> FairShare:
+        """See `FairShare.of_caller`."""
+        return FairShare.of_caller(self.catalog, identity, rate_limit_key(identity, request), workspace)
 
     async def identity(self, request: Request) -> Identity:
         """The identity behind the bearer token, or the one that another cluster node verified. Other credentials, such

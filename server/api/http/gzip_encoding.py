@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import gzip
 import zlib
 from collections import OrderedDict
@@ -11,6 +10,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from starlette.datastructures import Headers
+
+from ...processes.request_threads import offload
 
 if TYPE_CHECKING:
     from .routes.snapshot_routes import SnapshotBody
@@ -43,7 +44,7 @@ class ChunkCompressor:
         """Complete deflate blocks that can be joined with others."""
         blocks = self._blocks.get(digest)
         if blocks is None:
-            blocks = self._blocks[digest] = await asyncio.to_thread(_deflate, chunk)
+            blocks = self._blocks[digest] = await offload(_deflate, chunk)
         self._blocks.move_to_end(digest)
         if len(self._blocks) > CACHED_CHUNKS:
             self._blocks.popitem(last=False)

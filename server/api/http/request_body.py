@@ -12,6 +12,7 @@ from starlette.requests import Request
 
 from ...common.errors import BadRequest, TooLarge, Unavailable
 from ...common.json_values import SAFE_INTEGER, decoded_size
+from ...processes.request_threads import offload
 from .backend import backend
 from .error_responses import HttpError
 
@@ -51,7 +52,7 @@ class JsonBody(Generic[T]):
         """Read and decode it. Raises as `read` and the decoder."""
         limits = backend(self._request).settings.limits
         raw = await read(self._request, limits.mutation, limits.body_seconds)
-        return await asyncio.to_thread(decoder, raw) if len(raw) > LARGE_BYTES else decoder(raw)
+        return await offload(decoder, raw) if len(raw) > LARGE_BYTES else decoder(raw)
 
 
 class BinaryBody:
@@ -102,7 +103,7 @@ async def read(request: Request, limit: int, seconds: float) -> bytes:
             await _drain(request)
         raise TooLarge("the request body", int(size), limit)
     raw = await collect(request, limit, seconds)
-    needed = await asyncio.to_thread(decoded_size, raw) if len(raw) > LARGE_BYTES else decoded_size(raw)
+    needed = await offload(decoded_size, raw) if len(raw) > LARGE_BYTES else decoded_size(raw)
     if needed > MAX_DECODED_BYTES:
         raise TooLarge("the request body, with its many values decoded,", needed, MAX_DECODED_BYTES)
     backend(request).reserve_memory(request).add(needed - len(raw))
@@ -160,7 +161,7 @@ async def decode(raw: bytes, kind: type[T]) -> T:
     """Decode JSON into a struct. Raises BadRequest with the location and the cause."""
     try:
         if len(raw) > LARGE_BYTES:
-            return await asyncio.to_thread(msgspec.json.decode, raw, type=kind)
+            return await offload(msgspec.json.decode, raw, type=kind)
         return msgspec.json.decode(raw, type=kind)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as problem:
         raise BadRequest(f"request body: {problem}") from None

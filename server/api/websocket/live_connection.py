@@ -134,6 +134,8 @@ class LiveConnection:
                 session.receive_bytes()
                 self.wake()
                 continue
+            if self._access is not None:
+                await self._access.share.pace_message(len(text))
             action = session.receive(text, time_())
             if type(action) is AdmitMutation:
                 self._admit(action)

@@ -20,7 +20,9 @@ from ...common.errors import BadRequest, RateLimited, ShareliteError, Unauthenti
 from ...common.json_values import decoded_size
 from ...config import Settings
 from ...processes.budget import Reservation
+from ...processes.request_threads import offload, using_threads
 from ...project.sql.project_sql import ResponseEnd, StatementRejected
+from ...service.fair_share import FairShare
 from ...service.permissions import ProjectAction
 from ...service.project_access import ProjectAccess
 from ...service.services import Services
@@ -134,8 +136,10 @@ class SqlConnection:
         self._prepared: dict[int, str] = {}
         self._last_prepared_id = 0
         self._disconnect_reason: ShareliteError | None = None
+        address = rate_limit_key(ANONYMOUS_IDENTITY, websocket)
+        self._share = FairShare.of_stranger(sql_sockets.services.catalog, address)
         #: For the messages that wait or are processed, prepared statements, and the last message that was sent.
-        self._memory = Reservation(sql_sockets.services.catalog.memory, rate_limit_key(ANONYMOUS_IDENTITY, websocket))
+        self._memory = Reservation(self._share.memory, address)
         self._processing_bytes = self._sent_bytes = 0
 
     async def run(self) -> None:
@@ -180,6 +184,7 @@ class SqlConnection:
             if message["type"] == "websocket.disconnect":
                 return
             text = message.get("text")
+            await self._share.pace_message(len(text or ""))
             size = decoded_size(text or "")
             if not await self._reserve(size):
                 return
@@ -197,8 +202,9 @@ class SqlConnection:
     async def _process_messages(self) -> None:
         try:
             session = await self._handshake()
-            while True:
-                await self._handle_message(session, await self._next_request(session))
+            with using_threads(self._share.threads):
+                while True:
+                    await self._handle_message(session, await self._next_request(session))
         except ShareliteError as problem:
             with suppress(WebSocketDisconnect, RuntimeError, TimeoutError):
                 await self._send_message("goodbye", code=problem.code, message=str(problem))
@@ -242,6 +248,7 @@ class SqlConnection:
         self._client = client
         access = await ProjectAccess.find(services, identity, self._id, ProjectAction.QUERY)
         self._counted.enter_context(access.connection())
+        self._share = access.share
         self._memory.transfer(access.memory, client)
         self._session = session = SqlSession(access)
         role = session.check().role.name
@@ -298,7 +305,7 @@ class SqlConnection:
     async def _sql(self, session: SqlSession, n: int, text: str) -> None:
         """Send rows as they arrive, then the answer."""
         if len(text) + self._prepared_characters > LARGE_CHARACTERS:
-            request = await asyncio.to_thread(sql_requests.decode, text, self._prepared)
+            request = await offload(sql_requests.decode, text, self._prepared)
         else:
             request = sql_requests.decode(text, self._prepared)
         async with aclosing(session.run(request)) as pieces:

@@ -15,6 +15,7 @@ from msgspec import structs
 from ...common.errors import BadRequest, NotProcessed, PartlyCommitted, Rejected, ShareliteError, Unavailable
 from ...common.model import Mutation, Outcome, Rejection, Result, Sql, Statement
 from ...processes.budget import Reservation
+from ...processes.request_threads import offload
 from ...sql import reads, sql_responses
 from ...sql.reads import OnRows, VersionGone, timeout_for
 from ...sql.row_spool import Spool
@@ -183,7 +184,7 @@ async def uses_search_index(project: Project, statements: Iterable[Statement]) -
     contract = project.contract
     for text in (each.sql.lower() for each in statements):
         if any(name in text for name in contract.searchable):
-            found = await asyncio.to_thread(names, text)  # takes half a second for the longest statements
+            found = await offload(names, text)  # takes half a second for the longest statements
             tables = () if "search" in found else map(str.lower, contract.tables)
             if contract.searchable & found.difference(tables):
                 return True
@@ -297,7 +298,7 @@ async def _run_atomically(project: Project, request: SqlRequest, user: str, user
 
 async def encode_results(results: Sequence[Result]) -> list[bytes]:
     if sum(len(result.rows) for result in results) > LARGE_ROWS:
-        return await asyncio.to_thread(lambda: [sql_responses.result(result) for result in results])
+        return await offload(lambda: [sql_responses.result(result) for result in results])
     return [sql_responses.result(result) for result in results]
 
 

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from ...common.errors import RateLimited, Rejected, TooLarge, Unavailable
 from ...config import Limits
 from ...processes.budget import part_of
+from ...processes.request_threads import offload
 from ...processes.worker_process import ProcessEnded, WorkerProcess
 from ...sql.reads import OnRows
 from .query_process import Function, MemoryInUse, Source, out_of_memory
@@ -200,7 +201,7 @@ class QueryProcesses:
             turn.has_parts = True
             assert on_rows is not None
             if len(part) > LARGE_BYTES:
-                await asyncio.to_thread(on_rows, part)
+                await offload(on_rows, part)
             else:
                 on_rows(part)
 

@@ -7,7 +7,6 @@ compiling a statement or a trigger can take any time and memory, even without ro
 
 from __future__ import annotations
 
-import asyncio
 import copy
 import json
 import re
@@ -19,6 +18,7 @@ import apsw
 from ...common.errors import ContractInvalid, FileRejected, Rejected
 from ...common.imported_schema import affinity
 from ...common.sql_syntax import BLANK, first_word, is_blank, quoted, unquoted
+from ...processes.request_threads import offload
 from ...schema.contract import Contract
 from ...schema.contract_column import Column
 from ...schema.contract_inference import infer
@@ -88,7 +88,7 @@ async def derive_contract(queries: QueryRunner, project: str, contract: Contract
     """Run `apply_ddl` in a query process. Raises like it, and like `QueryRunner.run`."""
     source = Source(project, scratch=True)
     document = await queries.run(source, "", 2 * TIMEOUT_SECONDS, None, _derive_document, contract.document, sql)
-    return contract if document == contract.document else await asyncio.to_thread(Contract.parse, document)
+    return contract if document == contract.document else await offload(Contract.parse, document)
 
 
 async def check_triggers(queries: QueryRunner, project: str, contract: Contract) -> None:

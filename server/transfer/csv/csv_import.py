@@ -13,6 +13,7 @@ from msgspec import Meta, Struct
 
 from ...common.errors import FileRejected, Rejected, TooLarge
 from ...common.model import Mutation, MutationId
+from ...processes.request_threads import offload
 from ...processes.worker_process import ProcessEnded, WorkerProcess
 from ...sync.wire_format import decode_push
 from .. import transfer_worker
@@ -62,7 +63,7 @@ async def import_csv(
         rows, push = await _convert(process, project, content, options, max_bytes)
         if not rows:
             return CsvImported(0, project.version)
-        mutation = await asyncio.to_thread(_mutation, push, content, options, user, user_name)
+        mutation = await offload(_mutation, push, content, options, user, user_name)
         check_access()
         outcome = await project.mutate(mutation)
         if (rejection := outcome.rejection) is not None:

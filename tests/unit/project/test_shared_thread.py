@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from sharelite.processes.budget import SharedThreads
 from sharelite.project.shared_thread import SharedThread
 
 #: Seconds that no test waits for.
@@ -98,3 +99,21 @@ def test_a_call_fails_after_the_executor_has_shut_down() -> None:
     pool.shutdown()
     with pytest.raises(RuntimeError, match="shutdown"):
         asyncio.run(SharedThread(pool).run(int))
+
+
+def test_slow_calls_of_a_workspace_leave_threads_for_others() -> None:  # W25
+    proceed = threading.Event()
+
+    async def scenario(threads: SharedThreads) -> None:
+        shared = SharedThread(threads, 0.001)
+        slow = []
+        for _ in range(6):
+            slow.append(asyncio.create_task(shared.run(proceed.wait, NEVER, threads=threads.of("evil"))))
+            await asyncio.sleep(0)
+            assert await shared.run(int, "1", threads=threads.of("acme")) == 1
+        assert not any(call.done() for call in slow)
+        proceed.set()
+        assert await asyncio.gather(*slow) == [True] * 6
+
+    with ThreadPoolExecutor(4) as pool:
+        asyncio.run(scenario(SharedThreads(pool, 4, 0.5)))

@@ -87,6 +87,11 @@ def test_a_workspace_runs_fewer_batches_while_another_one_writes() -> None:
     assert [slots.acquire(print, name) for name in ("evil", "evil", "acme", "evil")] == [True, True, True, False]
 
 
+def test_writes_of_the_catalog_do_not_count_as_another_workspace() -> None:
+    slots = Slots(8, 0.75)
+    assert slots.acquire(print, "acme") and slots.acquire(print, is_catalog=True) and slots.acquire(print, "acme")
+
+
 def test_query_processes_and_transactions(tmp_path: Path) -> None:  # W25
     new_pipeline(tmp_path).close()
     evil = [Source(f"{tmp_path}/{'./' * number}data.db", workspace="evil") for number in range(1, 5)]

@@ -10,6 +10,8 @@ from starlette.responses import Response
 from starlette.routing import BaseRoute, Mount, Route, WebSocketRoute
 from starlette.websockets import WebSocket
 
+from ....access.auth import ANONYMOUS_IDENTITY, rate_limit_key
+from ....service.fair_share import FairShare
 from ....sync.sessions.session_actions import TRY_LATER
 from ..api_route import PROJECT
 from ..backend import Backend
@@ -92,11 +94,12 @@ async def _sql(websocket: WebSocket) -> None:
 
 
 async def _running_backend(websocket: WebSocket) -> Backend | None:
-    """The running server, once it is the project's turn. While it starts or stops, the websocket is closed and None
+    """The running server, once it is the socket's turn. While it starts or stops, the websocket is closed and None
     returned."""
     server: Backend | None = websocket.app.state.backend
     if server is not None:
-        await server.wait_for_turn(websocket.path_params)
+        address = rate_limit_key(ANONYMOUS_IDENTITY, websocket)
+        await FairShare.of_handshake(server.catalog, websocket.path_params["project"], address).wait_for_turn()
         if not server.services.stopping:
             return server
     await websocket.close(TRY_LATER)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 import math
 from typing import Annotated, Any
 
 from msgspec import UNSET, Meta, Struct, UnsetType
 
 from ....common.errors import BadRequest
+from ....processes.request_threads import offload
 from ....project.search.project_search import Hits, SearchQuery
 from ....service.permissions import ProjectAction
 from ....sync.wire_format import encode_key
@@ -53,7 +53,7 @@ async def search(call: ProjectCall, query: SearchParameters) -> SearchResult:
     The rows match all words of `text` and intersect the box `within`.
     """
     hits = await call.project.search(SearchQuery(query.text, _box(query.within), query.table, query.limit))
-    return await asyncio.to_thread(_result, hits)
+    return await offload(_result, hits)
 
 
 def _result(hits: Hits) -> SearchResult:

@@ -23,6 +23,7 @@ from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
 from ....common.errors import BadRequest, Damaged, NotFound
+from ....processes.request_threads import offload
 from ....service.download_access import SignedAccess, SnapshotGone
 from ....service.permissions import ProjectAction
 from ....storage.snapshots.byte_ranges import COMPRESSED, RangeResponse, evaluate, range_headers
@@ -169,7 +170,7 @@ async def get_snapshot(call: ProjectCall, query: SnapshotQuery) -> SnapshotInfo:
 @routes.get(PROJECT + "/snapshots", ProjectAction.DOWNLOAD)
 async def list_snapshots(call: ProjectCall) -> SnapshotList:
     """List the published snapshots that this node stores, newest first."""
-    names = await asyncio.to_thread(call.downloads.store().names)
+    names = await offload(call.downloads.store().names)
     return SnapshotList([ListedSnapshot(name.version, name.hash) for name in reversed(names)])
 
 
@@ -249,7 +250,7 @@ class SnapshotResponse(Response):
         except Damaged as problem:
             snapshots.report_damage(problem)
             logger.error("%s", problem)
-            await asyncio.to_thread(snapshots.retire_damaged, snapshot, problem)
+            await offload(snapshots.retire_damaged, snapshot, problem)
             raise
 
 
@@ -301,9 +302,7 @@ class SnapshotBody:
         piece = self._read_ahead.pop(0) if self._read_ahead else self._chunks.read_cached(*next(self._spans()))
         if piece is None:
             read = self._chunks.read_part
-            self._read_ahead = await asyncio.to_thread(
-                lambda: [read(*span) for span in islice(self._spans(), READ_AHEAD_CHUNKS)]
-            )
+            self._read_ahead = await offload(lambda: [read(*span) for span in islice(self._spans(), READ_AHEAD_CHUNKS)])
             piece = self._read_ahead.pop(0)
         self._position += len(piece)
         return piece
