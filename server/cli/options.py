@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import click
 import msgspec
 
+from ..access.roles import granted_role
+from ..common.model import GrantedRole
 from ..common.names import DEFAULT_WORKSPACE, split_project_name
 
 UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
@@ -40,6 +43,67 @@ class JsonObject(click.ParamType[dict[str, Any]]):
             return msgspec.json.decode(value, type=dict[str, Any])
         except msgspec.DecodeError as problem:
             self.fail(f"""{problem}; give a JSON object such as '{{"tags": ["draft"]}}'""", param, context)
+
+
+class RoleOrRules(click.ParamType[str | dict[str, Any]]):
+    """The name of a role, or its rules as JSON or as `@file`."""
+
+    name = "role"
+
+    def convert(
+        self, value: str | dict[str, Any], param: click.Parameter | None, context: click.Context | None
+    ) -> str | dict[str, Any]:
+        if isinstance(value, dict) or not value.lstrip().startswith(("{", "@")):
+            return value
+        try:
+            text = Path(value[1:]).read_bytes() if value.startswith("@") else value
+            return msgspec.json.decode(text, type=dict[str, Any])
+        except OSError as problem:
+            self.fail(f"cannot read {value[1:]}: {problem.strerror}", param, context)
+        except msgspec.DecodeError as problem:
+            self.fail(f"""{problem}; give rules such as '{{"*": {{"read": true}}}}'""", param, context)
+
+
+def parameters_option(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Add `--set NAME=VALUE`. The command gets the values by name as `parameters`."""
+    return click.option(
+        "--set",
+        "parameters",
+        multiple=True,
+        metavar="NAME=VALUE",
+        callback=_read_parameters,
+        help="A parameter of the role. Repeat a NAME to make a list: --set layers=L3 --set layers=L4. A VALUE is text, "
+        """unless it is JSON: floor=3, done=true, 'layers=[]', 'x={"min": 0, "max": 9}', or the text 'code="3"'.""",
+    )(command)
+
+
+def _read_parameters(context: click.Context, param: click.Parameter, settings: Sequence[str]) -> dict[str, Any]:
+    parameters: dict[str, Any] = {}
+    for setting in settings:
+        name, equals, text = setting.partition("=")
+        if not equals or not name.isidentifier():
+            raise click.BadParameter(f"expected NAME=VALUE, such as layers=L3, got {setting!r}")
+        try:
+            value = msgspec.json.decode(text)
+        except msgspec.DecodeError:
+            if text.startswith(("[", "{", '"')):
+                advice = "put single quotes around the whole setting, and double quotes around each text"
+                raise click.BadParameter(f"the value of {name} is not valid JSON; {advice}") from None
+            value = text
+        parameters[name] = [*_as_list(parameters[name]), *_as_list(value)] if name in parameters else value
+    return parameters
+
+
+def _as_list(value: Any) -> list[Any]:
+    return value if isinstance(value, list) else [value]
+
+
+def role_from_options(role: str | dict[str, Any], parameters: dict[str, Any]) -> GrantedRole:
+    """The values of `--role` and `--set`, with their form checked. Raises click.UsageError."""
+    try:
+        return granted_role(role, parameters)
+    except ValueError as problem:
+        raise click.UsageError(str(problem)) from None
 
 
 class ProjectOptions(NamedTuple):
