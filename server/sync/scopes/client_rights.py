@@ -31,7 +31,8 @@ class ClientRights(Struct, frozen=True, omit_defaults=True):
     """`rules`: by table, for the tables that the client may write; without it, the built-in role decides.
 
     `scope` is set if the client holds only a part of the project. It changes whenever that part is another one.
-    `hides`: the role hides something, so the client can use only its store.
+    `hides`: the role hides something, so the client can use only its store. `readable` is then set, and changes
+    whenever the role reads another part, regardless of the selection.
     """
 
     user: str
@@ -39,6 +40,7 @@ class ClientRights(Struct, frozen=True, omit_defaults=True):
     rules: dict[str, WriteRule] | None = None
     scope: str | None = None
     hides: bool = False
+    readable: str | None = None
 
     @staticmethod
     def of(user: str, role: str, scope: Scope | None) -> ClientRights:
@@ -46,7 +48,9 @@ class ClientRights(Struct, frozen=True, omit_defaults=True):
         if scope is None:
             return ClientRights(user, role)
         rules = {name: _rule(table) for name, table in scope.tables.items() if table.can_write}
-        return ClientRights(user, role, rules, None if scope.is_whole else scope.digest, not scope.reads_everything)
+        hides = not scope.reads_everything
+        digest = None if scope.is_whole else scope.digest
+        return ClientRights(user, role, rules, digest, hides, scope.role_digest if hides else None)
 
 
 def _rule(table: TableScope) -> WriteRule:
