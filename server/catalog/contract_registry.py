@@ -21,6 +21,7 @@ from ..common.names import valid_contract_name
 from ..project.contract_change import UpgradeReport
 from ..project.project import Project
 from ..schema.contract import Contract
+from ..schema.roles.looser_roles import looser_roles
 from .catalog_records import ContractRecord, ProjectRecord
 from .catalog_rows import WriteCatalog
 from .open_projects import OpenProjects
@@ -35,10 +36,12 @@ Hold = Callable[[str], AbstractAsyncContextManager[Project]]
 
 
 class ProjectUpgrade(Struct, frozen=True):
-    """How a project follows a new contract version."""
+    """How a project follows a new contract version. `looser_roles`: the roles that may allow more than that version,
+    under the contract that the project has afterwards."""
 
     record: ProjectRecord
     report: UpgradeReport
+    looser_roles: tuple[str, ...] = ()
 
 
 class ContractRegistry:
@@ -132,9 +135,11 @@ class ContractRegistry:
     ) -> ProjectUpgrade:
         """Upgrade one project. Errors are returned, so that the other projects are still upgraded."""
         version = 0
+        looser: tuple[str, ...] = ()
         try:
             async with self._hold(record.id) as project:
                 version = project.version
+                looser = tuple(await asyncio.to_thread(looser_roles, project.contract, contract))
                 # A follower only reports. The leader upgrades the project when it has the new contract.
                 report = await project.upgrade(
                     contract,
@@ -143,9 +148,11 @@ class ContractRegistry:
                     dry_run=dry_run or not self._is_leader(),
                     versions=self._before(contract),
                 )
+                if project.contract.hash == contract.hash:
+                    looser = ()
         except (ShareliteError, apsw.Error) as problem:
             report = UpgradeReport(version, problem=str(problem), errors=getattr(problem, "errors", ()))
-        return ProjectUpgrade(record, report)
+        return ProjectUpgrade(record, report, looser)
 
     def _before(self, contract: Contract) -> list[tuple[str, dict[str, Any]]]:
         """Hash and document of the versions that precede a contract."""

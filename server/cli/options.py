@@ -114,6 +114,7 @@ class ProjectOptions(NamedTuple):
     title: str | None
     meta: dict[str, Any] | None
     public: bool
+    public_role: str | None
 
     def request(self, default: str = DEFAULT_WORKSPACE) -> tuple[str, dict[str, Any]]:
         """The workspace, or `default` if none was given, and the members of the request that describe the project."""
@@ -123,7 +124,8 @@ class ProjectOptions(NamedTuple):
             workspace, name = split_project_name(self.name, workspace)
         if self.workspace not in (None, workspace):
             raise click.UsageError(f"the name {self.name!r} and --workspace {self.workspace} disagree; omit one")
-        return workspace, {"name": name, "title": self.title or "", "meta": self.meta or {}, "public": self.public}
+        public = public_from_options(self.public or None, self.public_role) or False
+        return workspace, {"name": name, "title": self.title or "", "meta": self.meta or {}, "public": public}
 
 
 def project_options(command: Callable[..., Any]) -> Callable[..., Any]:
@@ -132,4 +134,16 @@ def project_options(command: Callable[..., Any]) -> Callable[..., Any]:
     workspace = click.option("--workspace", help="The workspace of the new project, unless its name has one.")
     meta = click.option("--meta", type=JsonObject(), help="Your own data about the project, such as tags.")
     public = click.option("--public", is_flag=True, help="Let anyone who knows its id read the project.")
-    return title(workspace(meta(public(command))))
+    return title(workspace(meta(public(public_role_option(command)))))
+
+
+def public_role_option(command: Callable[..., Any]) -> Callable[..., Any]:
+    text = "Give anyone who knows its id this role of the contract. It must have no parameters."
+    return click.option("--public-role", metavar="ROLE", help=text)(command)
+
+
+def public_from_options(is_public: bool | None, role: str | None) -> bool | str | None:
+    """The value of `public` in a request; None if neither option was given."""
+    if role is not None and is_public is not None:
+        raise click.UsageError(f"give either --public-role or --{'public' if is_public else 'private'}")
+    return is_public if role is None else role

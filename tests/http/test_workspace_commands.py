@@ -19,6 +19,7 @@ import sharelite
 from sharelite.__main__ import sharelite as command_line
 from sharelite.cli.remote_server import RemoteServer
 from sharelite.cli.shell import Shell, completions
+from tests.support.building_site import SITE
 from tests.support.command_line import error_of, output_of
 from tests.support.foreign_databases import create_database
 from tests.support.server_thread import NOTES, TIMEOUT, ServerThread
@@ -245,3 +246,37 @@ def test_the_prompt_stays_in_its_workspace_and_completes_names(server: ServerThr
                 shell.run(line)
             assert shell.prompt == f"{acme}/Plan B> "
             assert completions("ha use 'plan ", [], shell.project_names) == ("plan ", ["Plan B"])
+
+
+def create_site(workspace: str, folder: Path, *options: str) -> str:
+    file = folder / "site.json"
+    file.write_text(json.dumps(SITE))
+    return output_of("projects", "create", f"{workspace}/site", "--contract", file, *options).strip()
+
+
+def test_members_links_and_the_public_get_roles_of_the_contract(acme: str, tmp_path: Path) -> None:  # P30
+    site = create_site(acme, tmp_path, "--public-role", "guest")
+    contractor = ("contractor", "--set", "layers=walls", "--set", "layers=pipes", "--set", "roots=[]")
+    output_of("members", "set", site, "eva", *contractor)
+    output_of("members", "set", site, "gus", '{"layer": {"read": true}}')
+    output_of("links", "create", site, "--role", *contractor)
+    for command in ("members", "links"):
+        assert 'contractor layers=["walls","pipes"] roots=[]' in output_of(command, "list", site)
+    assert "custom" in output_of("members", "list", site)
+    assert "needs this parameter" in error_of("members", "set", site, "eva", "contractor")
+    assert shown(site, "public") == ("guest",)
+    output_of("projects", "set", site, "--public-role", "inspector")
+    assert shown(site, "public") == ("inspector",)
+
+
+def test_sql_tells_a_role_that_hides_something_what_to_do(
+    server: ServerThread, acme: str, keys: Path, tmp_path: Path
+) -> None:  # P31
+    site = create_site(acme, tmp_path)
+    guest = token(keys, "gus", "--workspace", acme, "--role", "guest")
+    advice = "the role guest hides a part of it; open it with `openStore`"
+    with pytest.raises(sharelite.Error, match=advice):
+        sharelite.connect(address(server, f"{acme}/site", guest)).execute("SELECT 1")
+    assert advice in error_of("sql", site, "--token", guest, "SELECT 1")
+    listed = output_of("projects", "--token", guest, "list")
+    assert site in listed and "None" not in listed

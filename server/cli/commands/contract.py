@@ -12,8 +12,15 @@ from urllib.parse import quote
 import click
 
 from ...common.errors import ContractInvalid
+from ...common.model import BUILT_IN_ROLES
+from ...common.names import CUSTOM_ROLE
 from ...common.sql_syntax import quoted
+from ...schema.contract import Contract
+from ...schema.contract_errors import ContractErrors
 from ...schema.contract_files import SUFFIX, read
+from ...schema.roles.role_rules import RoleRules, read_role
+from ..command_failed import CommandFailed
+from ..options import RoleOrRules
 from ..remote_server import (
     DEFAULT_URL,
     RemoteServer,
@@ -23,6 +30,8 @@ from ..remote_server import (
     project_label,
     server_options,
 )
+from ..role_table import COLUMNS, role_rows, role_summary
+from ..text_table import print_table
 
 FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 
@@ -36,6 +45,7 @@ def contract(context: click.Context, url: str, token: str | None) -> None:
     \b
     Examples:
       sharelite contract check contracts/*.schema.json
+      sharelite contract check contracts/site.schema.json --role contractor
       sharelite contract infer places.db -o contracts/places.schema.json
       sharelite contract push contracts/todo.schema.json --dry-run
       sharelite contract push contracts/todo.schema.json
@@ -45,22 +55,54 @@ def contract(context: click.Context, url: str, token: str | None) -> None:
 
 @contract.command()
 @click.argument("files", nargs=-1, required=True, type=FILE)
-def check(files: tuple[Path, ...]) -> None:
-    """Validate contract files and list the tables they define."""
+@click.option(
+    "--role",
+    type=RoleOrRules(),
+    help="Show what this role sees and writes: a role of the contract, or rules as JSON or as @FILE.",
+)
+def check(files: tuple[Path, ...], role: str | dict[str, Any] | None) -> None:
+    """Validate contract files, and list the tables and roles they define.
+
+    Warnings name rules that are valid, but slow or likely to reject edits. They do not change the exit status.
+    """
     failures = 0
     for file in files:
         try:
             found = read(file)
+            rules = None if role is None else _rules_of(found, role, file)
         except ContractInvalid as invalid:
             click.echo(str(invalid), err=True)
             failures += 1
             continue
         click.echo(f"{file}: {found.hash}")
-        for table in found.tables.values():
-            kind = "single row" if table.singleton else f"key {', '.join(table.key)}"
-            click.echo(f"  {table.name}: {len(table.columns)} columns, {kind}")
+        if rules is None:
+            _print_outline(found)
+        else:
+            click.echo(f"role {role if isinstance(role, str) else CUSTOM_ROLE}: {role_summary(rules)}")
+            print_table(COLUMNS, role_rows(found, rules))
     if failures:
         raise click.exceptions.Exit(1)
+
+
+def _rules_of(found: Contract, role: str | dict[str, Any], file: Path) -> RoleRules:
+    """Raises ContractInvalid for rules that do not fit, and CommandFailed for an unknown name."""
+    if isinstance(role, str) and role in found.roles:
+        return found.roles[role]
+    if isinstance(role, str) and role not in BUILT_IN_ROLES:
+        raise CommandFailed(f"{file} has no role {role!r}; choose one of {', '.join([*BUILT_IN_ROLES, *found.roles])}")
+    given = {"*": {"read": True, "write": role != "reader"}} if isinstance(role, str) else role
+    errors = ContractErrors()
+    rules = read_role(given, found.tables, "/role", errors)
+    errors.raise_if_any()
+    return rules
+
+
+def _print_outline(found: Contract) -> None:
+    for table in found.tables.values():
+        kind = "single row" if table.singleton else f"key {', '.join(table.key)}"
+        click.echo(f"  {table.name}: {len(table.columns)} columns, {kind}")
+    for name, rules in found.roles.items():
+        click.echo(f"  role {name}: {role_summary(rules)}")
 
 
 @contract.command()
@@ -75,6 +117,8 @@ def push(server: RemoteServer, file: Path, name: str | None, dry_run: bool, yes:
 
     If a project would lose values, or has rows that the new contract does not allow, the command shows them and changes
     nothing. Its exit status is then 1. With --yes, it is 1 if a project could not be upgraded.
+
+    A project that is not upgraded also keeps the rules of its roles. The command names it if those may allow more.
     """
     found = read(file)
     path = f"/v1/contracts/{quote(name or found.name, safe='')}"
@@ -100,6 +144,7 @@ def push(server: RemoteServer, file: Path, name: str | None, dry_run: bool, yes:
         _print_projects(
             "not upgraded, because of invalid rows" if is_done else "with rows that the contract forbids", invalid
         )
+        _print_looser_rules([each for each in done["projects"] if each["looser_roles"]])
     if needs_decision and not as_json:
         options = [] if server.url == os.environ.get("SHARELITE_URL", DEFAULT_URL) else ["--url", server.url]
         command = ["sharelite", "contract", *options, "push", str(file), *(["--name", name] if name else []), "--yes"]
@@ -109,6 +154,14 @@ def push(server: RemoteServer, file: Path, name: str | None, dry_run: bool, yes:
             click.echo(f"To {what}{' and lose these values' if lossy else ''}:\n  {shlex.join(command)}")
     if needs_decision or invalid:
         raise click.exceptions.Exit(1)
+
+
+def _print_looser_rules(projects: list[dict[str, Any]]) -> None:
+    if projects:
+        subject = "1 project still has" if len(projects) == 1 else f"{len(projects):,} projects still have"
+        click.echo(f"{subject} older rules, which may allow more until the upgrade:")
+    for project in projects:
+        click.echo(f"  {project_label(project)}: {', '.join(project['looser_roles'])}")
 
 
 def _print_projects(what: str, projects: list[dict[str, Any]], is_lost: bool = False) -> None:

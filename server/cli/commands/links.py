@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import json
 import time
+from typing import Any
 
 import click
 
-from ..options import Duration
+from ..options import Duration, RoleOrRules, parameters_option
 from ..remote_server import RemoteServer, pass_server, path_segment, server_options
+from ..role_table import granted_text
 from ..text_table import format_time, print_table
 
 
@@ -24,6 +26,7 @@ def links(context: click.Context, url: str, token: str | None) -> None:
     \b
     Examples:
       sharelite links create acme/plan --role editor --expires 7d
+      sharelite links create acme/plan --role contractor --set layers=L3
       sharelite links list acme/plan
       sharelite links revoke acme/plan LINK
     """
@@ -43,18 +46,28 @@ def list_(server: RemoteServer, project: str, as_json: bool) -> None:
     rows = []
     for each in found:
         expires = "never" if each["expires"] is None else format_time(each["expires"])
-        rows.append((each["role"], format_time(each["created"]), each["by"], expires, each["id"]))
+        rows.append((granted_text(each), format_time(each["created"]), each["by"], expires, each["id"]))
     print_table(("Role", "Created", "By", "Expires", "Id"), rows)
 
 
 @links.command()
 @click.argument("project")
-@click.option("--role", type=click.Choice(["reader", "editor"]), default="reader", show_default=True)
+@click.option(
+    "--role",
+    type=RoleOrRules(),
+    default="reader",
+    show_default=True,
+    help="reader, editor, a role of the contract, or rules as JSON or as @FILE.",
+)
+@parameters_option
 @click.option("--expires", type=Duration(), help="How long it is valid: 30m, 8h, 7d. Default: until you revoke it.")
 @pass_server
-def create(server: RemoteServer, project: str, role: str, expires: int | None) -> None:
+def create(
+    server: RemoteServer, project: str, role: str | dict[str, Any], parameters: dict[str, Any], expires: int | None
+) -> None:
     """Create a link and print its token. You cannot get the token again later."""
-    body = {"role": role, "expires": None if expires is None else int((time.time() + expires) * 1000)}
+    end = None if expires is None else int((time.time() + expires) * 1000)
+    body = {"role": role, "parameters": parameters, "expires": end}
     link = server.request("POST", f"{server.project_path(project)}/links", body)
     click.echo(f"created link {link['id']}", err=True)
     click.echo(link["token"])

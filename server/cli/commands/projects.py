@@ -9,7 +9,7 @@ from typing import Any
 import click
 
 from ...common.names import split_project_name
-from ..options import JsonObject, ProjectOptions, project_options
+from ..options import JsonObject, ProjectOptions, project_options, public_from_options, public_role_option
 from ..remote_server import RemoteServer, pass_server, project_label, server_options, workspace_path
 from ..text_table import print_table
 
@@ -61,7 +61,7 @@ def list_(server: RemoteServer, workspace: str | None, search: str, sort: str, r
     rows = []
     for each in found:
         size = "?" if each["size"] is None else f"{each['size'] // 1024:,}"
-        version = each["problem"] or each["version"]
+        version = each["problem"] or ("?" if each["version"] is None else each["version"])
         contract = f"{each['contract'] or ''}{' (older version)' if each['outdated'] else ''}"
         names = (each["title"], each["workspace"], each["name"] or "")
         rows.append((*names, version, size, each["connections"], contract, each["id"]))
@@ -140,21 +140,26 @@ def fork(server: RemoteServer, project: str, version: str | None, **options: Any
 @click.option("--no-name", is_flag=True, help="Remove the name.")
 @click.option("--meta", type=JsonObject(), help="Replace all metadata.")
 @click.option("--public/--private", default=None, help="Whether anyone who knows its id can read the project.")
+@public_role_option
 @pass_server
-def set_(server: RemoteServer, project: str, no_name: bool, **options: Any) -> None:
+def set_(server: RemoteServer, project: str, no_name: bool, public_role: str | None, **options: Any) -> None:
     """Change the title, name or metadata of a project, or make it public. Its id and workspace never change.
 
     \b
     Examples:
       sharelite projects set acme/plan --title "Harbour plan 2030" --public
+      sharelite projects set acme/plan --public-role guest
       sharelite projects set acme/plan --name harbour
       sharelite projects set acme/harbour --meta '{"tags": ["final"]}'
     """
+    options["public"] = public_from_options(options["public"], public_role)
     changes = {name: value for name, value in options.items() if value is not None}
     if no_name and "name" in changes:
         raise click.UsageError("give either --name or --no-name")
     if not changes and not no_name:
-        raise click.UsageError("nothing to change: give --title, --name, --no-name, --meta, --public or --private")
+        raise click.UsageError(
+            "nothing to change: give --title, --name, --no-name, --meta, --public, --public-role or --private"
+        )
     found = server.project(project)
     if no_name:
         changes["name"] = None

@@ -8,13 +8,14 @@ import os
 import secrets
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
 import click
 
 from ...access.auth import is_valid_user
 from ...access.tokens import Grants, issue, load_keys
 from ...common.names import is_project_id, is_workspace_name
-from ..options import Duration
+from ..options import Duration, RoleOrRules, parameters_option, role_from_options
 
 
 @click.command()
@@ -30,9 +31,11 @@ from ..options import Duration
 @click.option("--project", "projects", multiple=True, help="Grant the role in the project with this id; repeatable.")
 @click.option(
     "--role",
-    help="reader, editor, owner, or a role of the contract. A `member` of a workspace can only create projects. "
-    "[default: editor]",
+    type=RoleOrRules(),
+    help="reader, editor, owner, a role of the contract, or rules as JSON or as @FILE. A `member` of a workspace can "
+    "only create projects. [default: editor]",
 )
+@parameters_option
 @click.option("--expires", default="8h", type=Duration(), show_default=True, help="How long it is valid: 30m, 8h, 7d.")
 def token(
     path: Path,
@@ -43,7 +46,8 @@ def token(
     admin: bool,
     workspaces: tuple[str, ...],
     projects: tuple[str, ...],
-    role: str | None,
+    role: str | dict[str, Any] | None,
+    parameters: dict[str, Any],
     expires: int,
 ) -> None:
     """Create an access token for a user and print it.
@@ -52,7 +56,8 @@ def token(
     Examples:
       sharelite token --key keys.json --create --user ada --admin
       sharelite token --key keys.json --user bob --name 'Bob Li' --workspace acme --expires 30m
-      sharelite token --key keys.json --user eva --project $PLAN --role inspector
+      sharelite token --key keys.json --user eva --project $PLAN --role contractor --set layers=L3
+      sharelite token --key keys.json --user gus --project $PLAN --role '{"wall": {"read": true}}'
 
     \b
     Without --admin, --workspace and --project, the token opens the projects of which the user is a member.
@@ -80,17 +85,27 @@ def token(
         raise click.UsageError(f"--kid: choose one of {', '.join(keys) or 'none: no key in this file can sign tokens'}")
     if not is_valid_user(user):
         raise click.UsageError(f"--user: {user!r} is empty, too long or reserved; choose another id")
-    click.echo(issue(keys[kid], kid, user, _grants(admin, workspaces, projects, role), expires, name))
+    click.echo(issue(keys[kid], kid, user, _grants(admin, workspaces, projects, role, parameters), expires, name))
 
 
-def _grants(admin: bool, workspaces: Sequence[str], projects: Sequence[str], role: str | None) -> Grants:
+def _grants(
+    admin: bool,
+    workspaces: Sequence[str],
+    projects: Sequence[str],
+    role: str | dict[str, Any] | None,
+    parameters: dict[str, Any],
+) -> Grants:
     if invalid := next((each for each in workspaces if not is_workspace_name(each)), None):
         raise click.UsageError(f"--workspace: expected 1 to 64 lowercase letters, digits, - and _, got {invalid!r}")
     if invalid := next((each for each in projects if not is_project_id(each)), None):
         raise click.UsageError(f"--project: expected an id, got {invalid!r}; `sharelite projects list` shows the ids")
     if role is not None and not (workspaces or projects):
         raise click.UsageError("--role needs a --workspace or a --project; for access to everything, use --admin")
-    granted = role or "editor"
+    if parameters and role is None:
+        raise click.UsageError("--set needs a --role that has parameters")
+    chosen = "editor" if role is None else role
+    role_from_options(chosen, parameters)
+    granted = {"role": chosen, **parameters} if parameters or not isinstance(chosen, str) else chosen
     grants = Grants(dict.fromkeys(workspaces, granted), admin=admin)
     if projects:
         if granted == "member":

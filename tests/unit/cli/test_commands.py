@@ -147,14 +147,43 @@ def test_a_token_from_the_command_line_is_accepted(tmp_path: Path) -> None:  # P
     assert token.split(".")[1] not in server.log.read_text()
 
 
-def test_a_token_can_grant_partial_edit_rights(tmp_path: Path) -> None:  # P6
-    plan = "a" * 32
-    rights = ("token", "--key", str(tmp_path / "keys.json"), "--create", "--user", "eva", "--project", plan)
-    created = run(*rights, "--edits", "wall.status", "--edits", "comment@author")
-    claims = jwt.decode(created.stdout.strip(), options={"verify_signature": False})
-    assert (claims["projects"], claims["edits"]) == ({plan: "reader"}, {plan: ["wall.status", "comment@author"]})
-    assert "comment@author" in run(*rights, "--edits", "comment@").output
-    assert "applies to readers only" in run(*rights, "--role", "owner", "--edits", "wall").output
+def token_for_acme(folder: Path, *options: str) -> Result:
+    return run(
+        "token", "--key", str(folder / "keys.json"), "--create", "--user", "eva", "--workspace", "acme", *options
+    )
+
+
+@pytest.mark.parametrize(
+    ("options", "claim"),
+    [
+        ("--role guest", "guest"),
+        ("--role crew --set layers=L3 --set floor=3", {"role": "crew", "layers": "L3", "floor": 3}),
+        ('--role crew --set layers=L3 --set layers=["4",5]', {"role": "crew", "layers": ["L3", "4", 5]}),
+        ('--role crew --set done=true --set x={"max":9}', {"role": "crew", "done": True, "x": {"max": 9}}),
+        ('--role {"wall":{"read":true}}', {"role": {"wall": {"read": True}}}),
+        ("--role {}", {"role": {}}),
+    ],
+)
+def test_a_token_grants_a_role_with_parameters(tmp_path: Path, options: str, claim: object) -> None:  # P30
+    created = token_for_acme(tmp_path, *options.split())
+    assert jwt.decode(created.stdout.strip(), options={"verify_signature": False})["workspaces"] == {"acme": claim}
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ("--set layers=L3", "--set needs a --role"),
+        ("--role editor --set layers=L3", "editor has no parameters"),
+        ("--role crew --set layers", "expected NAME=VALUE"),
+        ("--role crew --set layers=[L3]", "not valid JSON"),
+        ("--role crew --set role=owner", "cannot be the name of a parameter"),
+        ("--role {wall", "give rules such as"),
+        ("--role @missing.json", "cannot read missing.json"),
+    ],
+)
+def test_a_token_with_an_invalid_role_is_refused(tmp_path: Path, options: str, message: str) -> None:  # W16
+    result = token_for_acme(tmp_path, *options.split())
+    assert result.exit_code == 2 and message in result.output
 
 
 @pytest.mark.parametrize("expires", ["0m", "5", "1y", "-1h", "1.5h"])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -11,6 +12,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from sharelite.cli.commands.contract import contract
+from tests.support.building_site import SITE
 from tests.support.contract_files import CONTRACTS, bad, one_table
 from tests.support.server_thread import ServerThread
 
@@ -140,3 +142,45 @@ def test_the_message_of_a_rejected_contract_is_printed(server: ServerThread, tmp
         assert done.exit_code == 1 and str(done.exception), done.output
     invalid = run(server, "push", write(tmp_path, "y", bad("dot-in-a-name")["contract"]))
     assert "a name cannot contain a dot" in str(invalid.exception)
+
+
+def rows_of_role(file: Path, role: str) -> dict[str, list[str]]:
+    lines = output_of(run(None, "check", file, "--role", role)).splitlines()
+    cells = [re.split(r"\s{2,}", line.strip()) for line in lines if line.startswith(" ")]
+    return {table: others for table, *others in cells}
+
+
+def test_check_shows_what_a_role_sees_and_writes(tmp_path: Path) -> None:  # P26
+    file = write(tmp_path, "site", SITE)
+    assert "  role contractor: reads a part, writes; parameters: layers, roots\n" in output_of(run(None, "check", file))
+    rows = rows_of_role(file, "contractor")
+    everything = "all visible properties; insert, delete"
+    assert rows["element"] == ["layer = $layers", "secret_cost", "what it reads", everything]
+    assert rows["element.checks"] == ["with their row", "-", "with their row", everything]
+    assert rows["comment"][:3] == ["(element is readable and private = false) or author = $user", "-", "author = $user"]
+    assert rows["secret_invoice"] == ["-", "the whole table", "-", "-"]
+    assert rows_of_role(file, "inspector")["element"] == ["all rows", "-", "what it reads", "checks, status"]
+    assert rows_of_role(file, "reader")["element.checks"] == ["with their row", "-", "-", "-"]
+
+
+def test_check_locates_the_errors_in_rules_from_a_file(tmp_path: Path) -> None:  # P29
+    file = write(tmp_path, "site", SITE)
+    rules = write(tmp_path, "rules", {"element": {"read": {"position.x": {"min": 0, "max": "$east"}}}})
+    assert rows_of_role(file, f"@{rules}")["element"][0] == "position.x >= 0 and position.x <= $east"
+    wrong = run(None, "check", file, "--role", '{"elements": {"read": true}}')
+    assert wrong.exit_code == 1 and "/role/elements: " in wrong.output
+    assert "choose one of reader, editor, owner, guest" in str(run(None, "check", file, "--role", "gest").exception)
+
+
+def test_push_names_projects_that_keep_looser_rules(server: ServerThread, tmp_path: Path) -> None:
+    def push(cost: Any, guest: Any, *options: str) -> str:
+        roles = {"guest": {"t": {"read": True, **guest}}, "auditor": {"*": {"read": True}}}
+        file = write(tmp_path, "tighter", one_table({"cost": cost}) | {"x-access": roles})
+        return run(server, "push", file, *options).output
+
+    push(TEXT, {})
+    project(server, "tighter", ["i", "t", ["a"], {"cost": "high"}])
+    blocked = push(TEXT | {"maxLength": 2}, {"hide": ["cost"]}, "--yes")
+    assert "1 project still has older rules, which may allow more until the upgrade:\n  tighter: guest\n" in blocked
+    assert "older rules" not in push(TEXT | {"maxLength": 2}, {"write": True}, "--yes")
+    assert "older rules" not in push(TEXT, {"hide": ["cost"]})

@@ -46,7 +46,8 @@ class PushedProject(Struct):
 
     `summary`: what changes, empty if it has this contract already; `steps`: the SQL statements for that; `losses`: how
     many values of which properties would be lost; `lost`: the first 20 of each property; `problem`: why it cannot
-    follow; `errors`: the invalid values.
+    follow; `errors`: the invalid values; `looser_roles`: the roles that may allow more under the older contract that
+    the project still has.
     """
 
     id: str
@@ -60,6 +61,7 @@ class PushedProject(Struct):
     lost: tuple[ValidationError, ...]
     problem: str | None
     errors: tuple[ValidationError, ...]
+    looser_roles: tuple[str, ...]
 
 
 class PushedContract(ContractInfo):
@@ -90,7 +92,6 @@ async def put_contract(call: RouteCall, body: dict[str, Any], query: ContractPus
     projects = []
     for each in stored.upgrades:
         record = each.record
-        projects.append(
-            PushedProject(record.id, record.workspace, record.shown_title, record.name, **asdict(each.report))
-        )
+        names = (record.id, record.workspace, record.shown_title, record.name)
+        projects.append(PushedProject(*names, **asdict(each.report), looser_roles=each.looser_roles))
     return PushedContract(**asdict(ContractInfo.of(stored.record)), projects=projects)
