@@ -21,7 +21,7 @@ from ..catalog.project_folders import CATALOG_ID, FilesNotHere
 from ..cluster.apply_queue import ApplyQueue
 from ..cluster.cluster_replicator import ClusterReplicator
 from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
-from ..cluster.record_payload import DIGEST_BYTES, ProposedEntry
+from ..cluster.record_payload import DIGEST_BYTES, ProposedEntry, pack
 from ..common.errors import NotFound, NotProcessed, Quarantined, ShareliteError, Unavailable
 from ..project.project import Project
 from ..storage.files import Files
@@ -101,6 +101,10 @@ class CatchUp:
                     await self.trim()
                 elif overdue and status.trimmed < self._cluster.synced_index:  # synced by a shutdown
                     self._trim_journal(self._cluster.synced_index)
+                elif overdue and self._cluster.leading and status.delivered > self._cluster.delivered:
+                    # The journal is trimmed only up to a record. If an idle one ends with the entry of an election or
+                    # of a new member, no node could ever delete its last segment (SPEC L18).
+                    self._cluster.port.propose(pack([]))
             except (ShareliteError, OSError) as problem:
                 logger.warning("the journal was not trimmed, retrying later: %s", problem)
 

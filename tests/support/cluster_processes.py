@@ -86,9 +86,16 @@ class NodeProcess(RunningServer):
         Call it once before the first start, too.
         """
         path = self.data.parent / f"{self.name}.clock"
-        path.write_text(f"{how}\n")
+        path.with_suffix(".new").write_text(f"{how}\n")
+        path.with_suffix(".new").replace(path)  # an empty file would set the clock back
         self._environment |= {"LD_PRELOAD": _faketime(), "FAKETIME_TIMESTAMP_FILE": str(path)}
         self._environment |= {"FAKETIME_CACHE_DURATION": "1", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+
+    def skip_time(self, days: float) -> None:
+        """Set all clocks this far ahead, as if the time had passed: timers fire, and files are old. Running processes
+        notice within a second. Call it once before the first start, too."""
+        self.set_time(f"+{days * 86_400:.0f}")
+        self._environment |= {"FAKETIME_DONT_FAKE_MONOTONIC": "0", "NO_FAKE_STAT": "1"}
 
     def raft_pid(self) -> int:
         """The process id of the node's Raft process."""
