@@ -172,7 +172,7 @@ class ProjectFolders(ABC):
 
     def being_erased(self) -> list[str]:
         """The projects whose files may still contain dropped history."""
-        return [marker.parent.name for marker in (self._data / "projects").glob(f"*/{ERASING_MARKER}")]
+        return [project for project in self.project_ids() if (self._folder(project) / ERASING_MARKER).exists()]
 
     def _has_lost_history(self, project: str) -> bool:
         return (self._folder(project) / HISTORY_LOST_MARKER).exists()

@@ -173,6 +173,8 @@ class Divergence:
                 await asyncio.sleep(RETRY_SECONDS)
         self._failing.pop(project, None)  # the project was deleted
         self._catalog.withdrawn.pop(project, None)
+        if self._catalog.projects.was_deleted(project):  # the reason in its marker may quote values
+            await self._replicas.restore_to_service(project)
 
     async def _vote(self, project: str, seq: int | None) -> ReplicaVote:
         index = self._cluster.delivered

@@ -12,7 +12,7 @@ from ..cluster.raft.journal_disk import SystemDisk
 from ..common.errors import ShareliteError
 from ..storage.files import Files
 from ..storage.node_identity import JOURNAL, LEFT_JOURNAL, NodeIdentity, finish_leaving, identity, in_cluster
-from .replica_folders import WITHDRAWN_MARKER
+from .replica_folders import withdrawn_markers
 
 
 class CannotLeave(ShareliteError):
@@ -47,9 +47,7 @@ def leave(files: Files, data: Path) -> None:
                     data,
                     "its journal has commits that its files lack; start it with --cluster, then stop it with SIGTERM",
                 )
-        if names := ", ".join(
-            sorted(marker.parent.name for marker in (data / "projects").glob(f"*/{WITHDRAWN_MARKER}"))
-        ):
+        if names := ", ".join(marker.name for marker in withdrawn_markers(data)):
             raise CannotLeave(
                 data, f"project {names} is out of service on this node; start it with --cluster, and see /readyz"
             )

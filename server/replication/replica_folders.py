@@ -20,6 +20,7 @@ from ..catalog.project_folders import (
 )
 from ..cluster.cluster_replicator import ClusterReplicator
 from ..common.errors import Rejected
+from ..common.names import is_project_id
 from ..pipeline.write_pipeline import WritePipeline
 from ..platforms import system
 from ..project.open_pipeline import commit_first_version, open_pipeline
@@ -35,8 +36,9 @@ from ..sync.log.project_log import read_entries
 
 #: Marks that the catalog must be fetched again from the cluster.
 REFETCH_MARKER = "catalog-differs"
-#: Marks a replica that is out of service, so that it stays so after a restart. It holds a ReplicaFault as JSON.
-WITHDRAWN_MARKER = "withdrawn"
+#: Has a file for each replica that is out of service, so that it stays so after a restart: a ReplicaFault as JSON,
+#: named by the project's id. They are in one folder, so that a start need not look at all projects.
+WITHDRAWN_FOLDER = "withdrawn"
 
 
 class ReplicaFault(Struct, frozen=True):
@@ -110,7 +112,7 @@ class ReplicaFolders(ProjectFolders):
 
     def withdraw(self, project: str, fault: ReplicaFault) -> None:
         """Mark a replica as out of service, durably."""
-        marker = self._databases(project).data_path.with_name(WITHDRAWN_MARKER)
+        marker = self._data / WITHDRAWN_FOLDER / project
         content = msgspec.json.encode(fault)
         if self._files.read(marker) != content:
             self._files.make_folder(marker.parent)
@@ -118,12 +120,11 @@ class ReplicaFolders(ProjectFolders):
 
     def restore_to_service(self, project: str) -> None:
         """Remove the mark of `withdraw`, durably."""
-        self._files.remove(self._databases(project).data_path.with_name(WITHDRAWN_MARKER))
+        self._files.remove(self._data / WITHDRAWN_FOLDER / project)
 
     def withdrawn(self) -> dict[str, ReplicaFault]:
         """The projects marked by `withdraw`, with the reasons."""
-        markers = (self._data / "projects").glob(f"*/{WITHDRAWN_MARKER}")
-        return {marker.parent.name: _read_fault(marker) for marker in markers}
+        return {marker.name: _read_fault(marker) for marker in withdrawn_markers(self._data)}
 
     def has_files(self, project: str) -> bool:
         return self._databases(project).log_path.exists()
@@ -205,9 +206,14 @@ class ReplicaFolders(ProjectFolders):
         return open_pipeline(databases, self._cluster, self._functions_of(project), epoch, apply_queue)
 
 
+def withdrawn_markers(data: Path) -> list[Path]:
+    """The files that `ReplicaFolders.withdraw` has completed in a data directory."""
+    return sorted(marker for marker in (data / WITHDRAWN_FOLDER).glob("*") if is_project_id(marker.name))
+
+
 def _read_fault(marker: Path) -> ReplicaFault:
     """A damaged marker may have said that the files are incomplete, so they are not trusted."""
     try:
         return msgspec.json.decode(marker.read_bytes(), type=ReplicaFault)
     except (msgspec.DecodeError, UnicodeError):
-        return ReplicaFault(f"its file `{WITHDRAWN_MARKER}` is damaged", is_being_copied=True)
+        return ReplicaFault(f"its file in the folder `{WITHDRAWN_FOLDER}` is damaged", is_being_copied=True)

@@ -17,7 +17,7 @@ import msgspec
 import pytest
 
 from sharelite.cluster.cluster_config import read_cluster_config
-from sharelite.replication.replica_folders import WITHDRAWN_MARKER, ReplicaFault
+from sharelite.replication.replica_folders import WITHDRAWN_FOLDER, ReplicaFault
 from tests.support.cluster_workload import position
 from tests.support.command_line import error_of, output_of
 from tests.support.foreign_databases import SAMPLE, database_bytes
@@ -153,7 +153,8 @@ def test_the_last_node_of_a_cluster_becomes_a_single_server(growing: GrowingClus
 def test_a_node_with_a_project_out_of_service_cannot_leave(growing: GrowingCluster) -> None:  # K20
     a, project = in_a_cluster(growing)
     a.stop()
-    marker = a.data / "projects" / project / WITHDRAWN_MARKER
+    marker = a.data / WITHDRAWN_FOLDER / project
+    marker.parent.mkdir()
     marker.write_bytes(msgspec.json.encode(ReplicaFault("no majority of the nodes has the same data")))
     assert f"project {project} is out of service" in error_of("cluster", "leave", a.data)
     a.start()  # the only member is a majority

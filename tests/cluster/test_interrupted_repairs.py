@@ -15,7 +15,7 @@ from sharelite.__main__ import sharelite
 from sharelite.config import BackupPolicy
 from sharelite.replication.catch_up import PAGE_BYTES
 from sharelite.replication.file_copies import FetchLog
-from sharelite.replication.replica_folders import WITHDRAWN_MARKER
+from sharelite.replication.replica_folders import WITHDRAWN_FOLDER
 from sharelite.storage.folder_store import open_backup
 from tests.support.backup_stores import wait_for_backup
 from tests.support.import_export import import_file
@@ -105,7 +105,8 @@ def test_a_replica_with_a_damaged_marker_is_fetched_again(cluster: InProcessClus
     texts(cluster, node, project, "?level=strict")
     take_offline(cluster, node)
     folder = cluster.folder / node / "projects" / project
-    (folder / WITHDRAWN_MARKER).write_bytes(b"\xff")
+    (cluster.folder / node / WITHDRAWN_FOLDER).mkdir()
+    (cluster.folder / node / WITHDRAWN_FOLDER / project).write_bytes(b"\xff")
     cluster.start(node)
     wait_for(lambda: status(cluster, node, project) == 200)
     assert (folder / "log.db.diverged").exists() and texts(cluster, node, project) == ["kept"]
@@ -128,7 +129,10 @@ def without_majority(cluster: InProcessCluster) -> tuple[str, str]:
 
 def test_a_deleted_project_is_no_longer_reported_as_out_of_service(cluster: InProcessCluster) -> None:  # K14
     project, _ = without_majority(cluster)
+    markers = [cluster.folder / node / WITHDRAWN_FOLDER / project for node in "abc"]
+    wait_for(lambda: all(marker.exists() for marker in markers))
     assert cluster["a"].http.delete(f"/v1/projects/{project}").status_code == 204
+    wait_for(lambda: not any(marker.exists() for marker in markers))
     for node in "abc":
         wait_for(lambda node=node: cluster[node].http.get("/readyz").status_code == 200)  # type: ignore[misc]
 
