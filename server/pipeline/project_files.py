@@ -95,9 +95,10 @@ class ProjectFiles:
     def erase_remains(self) -> None:
         """Remove what is left of dropped history in log.db, the write-ahead logs and files that are no longer needed.
 
-        Raises Unavailable if a reader still needs a write-ahead log.
+        Raises DiskFull, and Unavailable if a reader still needs a write-ahead log.
         """
         self._truncate_wal()  # first, because each attempt to vacuum would add a copy of the log to it
+        self._databases.require_space_to_rewrite(self._databases.log_path)
         self.log.vacuum()
         self._truncate_wal()
         with closing(self._databases.log_reader()) as reader:
@@ -105,6 +106,10 @@ class ProjectFiles:
             bases = [read_base(reader), None if start is None else start.carryover]
             has_lost_entries = last_lost_entry(reader) > 0
         self._databases.finish_erasing([base.hash for base in bases if base is not None], has_lost_entries)
+
+    def require_space_for_cut(self) -> None:
+        """Raises DiskFull unless data.db can be rewritten, which applying a `cut` entry does."""
+        self._databases.require_space_to_rewrite(self._databases.data_path)
 
     def mark_erasing(self) -> None:
         """Call it before the log gets a `cut` entry or a start record."""

@@ -134,6 +134,8 @@ class ReplicaApplier:
             self._compare(inbox, record.rows)
         for base in bases_of(record.kind, record.body):
             inbox.fetch_base(base.hash)
+        if record.kind == "cut":  # the leader has checked only its own disk
+            files.require_space_for_cut()
         if record.kind in ("cut", "start"):
             files.mark_erasing()
         version = files.log.position.version

@@ -16,7 +16,7 @@ from typing import Any
 
 import apsw
 
-from ..common.errors import Damaged, Unavailable
+from ..common.errors import Damaged, DiskFull, Unavailable
 from ..common.model import Base
 from ..platforms import system
 from .files import ConnectionKind, Files
@@ -176,8 +176,18 @@ class ProjectDatabases:
         into the temporary folder, which may be on another disk."""
         data_bytes = self.size()
         log_bytes = self.log_path.stat().st_size
-        has_temporary_space = shutil.disk_usage(_temporary_folder()).free > max(data_bytes, log_bytes)
-        return has_temporary_space and shutil.disk_usage(self.log_path.parent).free > 3 * data_bytes + 2 * log_bytes
+        return self._has_space(3 * data_bytes + 2 * log_bytes, max(data_bytes, log_bytes))
+
+    def require_space_to_rewrite(self, path: Path) -> None:
+        """Raises DiskFull unless there is room for one step of erasing, which copies data.db or log.db. A step that
+        filled the disk would stop the writes of all projects, and a cluster node altogether."""
+        size = max(each.stat().st_size for each in (path, path.with_name(path.name + "-wal")) if each.exists())
+        if not self._has_space(2 * size, size):
+            raise DiskFull
+
+    def _has_space(self, own_bytes: int, temporary_bytes: int) -> bool:
+        has_temporary_space = shutil.disk_usage(_temporary_folder()).free > temporary_bytes
+        return has_temporary_space and shutil.disk_usage(self.log_path.parent).free > own_bytes
 
     def add_base(self, path: Path, hash: str) -> None:
         """Move a new base into place, durably."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -12,13 +13,24 @@ from sharelite.catalog.project_folders import CATALOG_ID
 from sharelite.config import BackupPolicy
 from sharelite.replication import file_copies
 from sharelite.storage.folder_store import open_backup
+from tests.http.test_dropped_history import contract
 from tests.support.backup_stores import backup_index
-from tests.support.cluster_processes import cluster_processes
+from tests.support.cluster_processes import ClusterProcesses, cluster_processes
 from tests.support.cluster_workload import Workload, wait_until_converged
 from tests.support.http_project import HttpProject
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.markers import files_with, is_erased, sweep_chunks
-from tests.support.replicas import corrupt, digests, take_offline, trim, wait_until_deleted, wait_until_repaired, write
+from tests.support.replicas import (
+    corrupt,
+    digests,
+    push,
+    take_offline,
+    trim,
+    wait_until_deleted,
+    wait_until_repaired,
+    write,
+)
+from tests.support.server_thread import NOTES as NOTES_CONTRACT
 from tests.support.waiting import wait_for
 
 MARKER = "zq7marker"
@@ -83,6 +95,47 @@ def test_a_replica_is_repaired_from_a_log_without_its_history(cluster: InProcess
     wait_for(lambda: cluster["c"].http.get(f"/v1/projects/{project}/versions?level=strict").status_code == 200)
     wait_until_repaired(cluster, "c", project)
     assert rows(cluster, "c", project) == [["two"]]
+
+
+def test_dropped_values_leave_search_indexes_and_the_files_of_a_repair(cluster: InProcessCluster) -> None:  # H15
+    project = cluster.project(contract=contract())
+    for counter, text in enumerate((MARKER, "one"), 1):
+        write(cluster, "a", project, text, row=str(counter), counter=counter)
+    assert len(rows(cluster, "c", project)) == 2
+    corrupt(cluster, "c", project, log=True)
+    write(cluster, "a", project, "two", row="2", counter=3)
+    wait_for(lambda: (cluster.folder / "c" / "projects" / project / "log.db.diverged").exists())
+    wait_until_repaired(cluster, "c", project)
+    for node in "abc":
+        assert HttpProject.existing(cluster[node], project).get("search", text=MARKER)["rows"]
+        assert [name for name in files_with(MARKER, cluster.folder / node) if "/search-" in name]
+    assert [name for name in files_with(MARKER, cluster.folder / "c") if ".diverged" in name]
+
+    drop(cluster, project, write(cluster, "a", project, "three", row="1", counter=4))
+
+    for node in "abc":
+        sweep_chunks(cluster.node(node).catalog.snapshot_stores, cluster.folder / node)
+    assert files_with(MARKER, cluster.folder) == []
+
+
+def test_a_follower_without_free_space_waits_before_it_rewrites_its_files(
+    cluster: InProcessCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:  # H15
+    project = cluster.project()
+    write(cluster, "a", project, MARKER)
+    version = write(cluster, "a", project, "two", counter=2)
+    assert rows(cluster, "c", project) == [["two"]] and not cluster.node("c").leading
+    folder = cluster.folder / "c" / "projects" / project
+    usage = shutil.disk_usage(folder)
+    with monkeypatch.context() as full:
+        full.setattr(shutil, "disk_usage", lambda path: usage._replace(free=1000) if path == folder else usage)
+        cluster["a"].http.delete(f"/v1/projects/{project}/history", params={"before": version}).raise_for_status()
+        wait_for(lambda: "the disk is full" in cluster.node("c").problems())
+        write(cluster, "a", project, "three", counter=3)
+        assert not list(folder.glob("base-*"))
+
+    wait_for(lambda: is_erased(cluster.folder / "c", project))
+    assert rows(cluster, "c", project) == [["three"]] and files_with(MARKER, folder) == []
 
 
 def test_a_project_without_its_history_is_restored_to_all_nodes(tmp_path: Path) -> None:  # H17
@@ -152,3 +205,51 @@ def test_real_nodes_that_are_killed_after_a_cut_keep_every_write(tmp_path: Path)
         kept = {counter: version for counter, version in writer.acked.items() if version > 8}
         logged = {commit["id"][1]: commit["v"] for commit in first if "id" in commit}
         assert kept and kept.items() <= logged.items()
+
+
+def pass_days(cluster: ClusterProcesses, days: range, marker: str) -> None:
+    """Let time pass without requests until no file of any node has a marker. Fails if the days are not enough."""
+
+    def remains() -> list[str]:
+        return [name for node in cluster.running() for name in files_with(marker, node.data)]
+
+    for day in days:
+        for node in cluster.running():
+            node.skip_time(day)
+        time.sleep(2)  # libfaketime caches the time for a second
+        cluster.leader()
+        if not remains():
+            return
+    try:
+        wait_for(lambda: not remains(), 60)
+    finally:
+        assert remains() == []
+
+
+def test_an_idle_cluster_of_real_nodes_forgets_when_its_clocks_advance(tmp_path: Path) -> None:  # H15, L18
+    cluster = ClusterProcesses(tmp_path)
+    for node in cluster.nodes.values():
+        node.skip_time(0)
+    try:
+        cluster.start()
+        leader = cluster.leader()
+        project = leader.create("Plan", NOTES_CONTRACT)
+        for counter, text in enumerate((MARKER, "two"), 1):
+            assert leader.request("POST", f"/v1/projects/{project}/mutations", push(text, counter=counter))[0] == 200
+        body = {"title": "zq7title", "contract": NOTES_CONTRACT}
+        assert leader.request("POST", "/v1/workspaces/acme/projects", body)[0] == 201
+        wait_for(lambda: leader.request("DELETE", "/v1/workspaces/acme")[0] == 204)
+        assert leader.request("DELETE", f"/v1/projects/{project}/history?before=3")[0] == 200
+        wait_for(lambda: all(is_erased(node.data, project) for node in cluster.running()))
+        cluster.stop()
+        cluster.start()  # the journals now end with the entry of an election
+        assert all(files_with(MARKER, node.data / "raft") for node in cluster.running())
+
+        # Each step counts as one day for the daily jobs. From day 27 on, the catalog's cut writes to the journal again.
+        pass_days(cluster, range(1, 26), MARKER)
+        pass_days(cluster, range(27, 31), "zq7title")
+
+        for node in cluster.running():
+            node.wait_for_path(f"/v1/projects/{project}?level=strict")
+    finally:
+        cluster.stop()

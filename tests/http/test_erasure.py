@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import secrets
+import time
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -11,15 +14,18 @@ from sharelite.backup import backup_scheduler
 from sharelite.catalog.catalog import Catalog
 from sharelite.config import BackupPolicy, SnapshotPolicy
 from sharelite.storage.folder_store import open_backup
+from sharelite.storage.object_store import ObjectStore
 from sharelite.storage.snapshots import chunk_store
-from tests.support.backup_stores import wait_for_backup
+from tests.support.backup_stores import make_bucket, s3_server, wait_for_backup
+from tests.support.http_project import HttpProject
 from tests.support.in_process_cluster import in_process_cluster
-from tests.support.markers import files_with
+from tests.support.markers import files_with, objects_with
 from tests.support.replicas import take_offline, trim
 from tests.support.server_thread import NOTES, TIMEOUT, ServerThread
 from tests.support.waiting import wait_for
 
 MARKER = "zq7marker"
+BACKUP = BackupPolicy(quiet_seconds=0.05, days=0.0, grace_seconds=1.0, sweep_seconds=0.0)
 SNAPSHOTS = SnapshotPolicy(quiet_seconds=0.05, min_interval_seconds=0.0, sweep_seconds=0.0)
 
 
@@ -56,16 +62,49 @@ def test_the_default_periods_add_up_to_at_most_30_days() -> None:  # L18
     assert policy.days + 2 * collection / 86_400 < 30
 
 
-def test_a_deleted_project_leaves_the_server_and_its_backup(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:  # L18
+@pytest.fixture(params=["folder", "bucket"])
+def kept(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
+    """The address of a backup whose garbage is collected all the time."""
     monkeypatch.setattr(backup_scheduler, "FIRST_SWEEP_SECONDS", 0.0)
     monkeypatch.setattr(backup_scheduler, "SWEEP_SECONDS", 0.0)
-    policy = BackupPolicy(quiet_seconds=0.05, days=0.0, grace_seconds=1.0, sweep_seconds=0.0)
-    kept = str(tmp_path / "kept")
-    with ServerThread(tmp_path / "data", backup=kept, backup_policy=policy, snapshots=SNAPSHOTS) as server:
+    if request.param == "folder":
+        yield str(tmp_path / "kept")
+    else:
+        with s3_server() as endpoint:
+            yield make_bucket(endpoint, f"erasure-{secrets.token_hex(4)}")
+
+
+def wait_until_erased_from(backup: ObjectStore) -> None:
+    deadline = time.monotonic() + TIMEOUT
+    while found := objects_with(MARKER, backup):
+        assert time.monotonic() < deadline, found
+        time.sleep(0.5)
+
+
+def test_dropped_history_leaves_the_backup(tmp_path: Path, kept: str) -> None:  # H15
+    backup = open_backup(kept)
+    with ServerThread(tmp_path / "data", backup=kept, backup_policy=BACKUP, snapshots=SNAPSHOTS) as server:
+        plan = HttpProject(server, NOTES)
+        wait_for_backup(backup, plan.id, plan.do(["s", "note", ["a"], {"text": MARKER}]), snapshot=2)
+        assert {name.split("/")[0] for name in objects_with(MARKER, backup)} == {"chunks", "projects"}
+        version = plan.do(["s", "note", ["a"], {"text": "kept"}])
+
+        plan.http.delete(f"{plan.at}/history", params={"before": version}).raise_for_status()
+
+        wait_until_erased_from(backup)
+        restored = server.http.post("/v1/backup/restore", json={"project": plan.id, "name": "restored"})
+        copy = HttpProject.existing(server, restored.raise_for_status().json()["id"])
+        assert copy.rows("SELECT text FROM note") == [["kept"]]
+
+
+def test_a_deleted_project_leaves_the_server_and_its_backup(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kept: str
+) -> None:  # L18
+    backup = open_backup(kept)
+    with ServerThread(tmp_path / "data", backup=kept, backup_policy=BACKUP, snapshots=SNAPSHOTS) as server:
         project = plant_markers(server)
-        wait_for_backup(open_backup(kept), project, 2, snapshot=2)
+        wait_for_backup(backup, project, 2, snapshot=2)
+        assert objects_with(MARKER, backup)
         server.http.delete(f"/v1/projects/{project}").raise_for_status()
         server.app.state.backend.catalog.snapshot_stores.sweep()
         assert files_with(MARKER, tmp_path / "data" / "chunks"), "young chunks are left to a later sweep"
@@ -73,6 +112,7 @@ def test_a_deleted_project_leaves_the_server_and_its_backup(
         monkeypatch.setattr(chunk_store, "YOUNG_SECONDS", -1e9)
         expire_catalog_history(server)
 
+        wait_until_erased_from(backup)
         wait_until_erased(tmp_path)
 
 

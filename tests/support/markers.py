@@ -8,6 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from sharelite.catalog.project_folders import CATALOG_ID
+from sharelite.storage.object_store import ObjectNotFound, ObjectStore
 from sharelite.storage.snapshots.snapshot_store import SnapshotStores
 
 
@@ -22,6 +23,17 @@ def files_with(marker: str, folder: Path) -> list[str]:
             content = path.read_bytes()
             if marker.encode() in (gzip.decompress(content) if path.suffix == ".gz" else content):
                 found.append(path.relative_to(folder).as_posix())
+    return found
+
+
+def objects_with(marker: str, backup: ObjectStore) -> list[str]:
+    """The objects of a backup that contain a text, also in compressed form."""
+    found = []
+    for stored in list(backup.names("")):
+        with suppress(ObjectNotFound):
+            content = backup.get(stored.name)
+            if marker.encode() in (gzip.decompress(content) if stored.name.endswith(".gz") else content):
+                found.append(stored.name)
     return found
 
 

@@ -81,6 +81,7 @@ class PastSnapshots:
         folder = self._databases.log_path.parent
         for path in folder.glob("base-*.new*"):  # of an interrupted attempt
             path.unlink()
+        self._databases.require_space_to_rewrite(self._databases.data_path)
         task, source = self._task(cut.version)
         task = replace(task, scratch=str(folder), seconds=CUT_CPU_SECONDS)
         with nullcontext() if source is None else self._snapshots.reading(source):

@@ -10,6 +10,7 @@ from typing import Any
 
 import apsw
 
+from ...common.errors import Damaged
 from ...common.model import Base, EncodedCommit, MergeSource
 from ..log import dropped_history
 from ..log.dropped_history import (
@@ -46,6 +47,11 @@ SELECT seq, kind, body FROM entries WHERE version>=? AND kind!='lost' ORDER BY v
 #: Most cursors have the digest of the entry with the commit, or of a snapshot soon after it. Others get a reset.
 CURSOR_DIGESTS = "SELECT digest FROM entries WHERE version=? AND seq<=? ORDER BY seq LIMIT 64"
 VERSION_OF_ENTRY = "SELECT version FROM entries WHERE seq=?"
+DELETE_OUTCOME = "DELETE FROM outcomes WHERE client=? AND counter=?"
+RESET_CLIENTS = """
+DELETE FROM clients WHERE client NOT IN (SELECT client FROM outcomes);
+UPDATE clients SET (counter, at)=(SELECT max(counter), at FROM outcomes WHERE outcomes.client=clients.client)
+"""
 #: Each cut copies the project several times on every node. So the next one must wait a second for each MiB, unless the
 #: project is small.
 CUT_BYTES_PER_SECOND = 1 << 20
@@ -135,7 +141,22 @@ def _collect_state(log: apsw.Connection, seq: int, state: ProjectLog, carryover:
             state.index_entry(entry)
             continue
         hash = entry.start.carryover.hash
-        with open_carryover(Path(log.filename).with_name(f"base-{hash}.db"), hash) as former:
-            for table in STATE_TABLES:
-                copy_table(former, carryover, table)
+        try:
+            with open_carryover(Path(log.filename).with_name(f"base-{hash}.db"), hash) as former:
+                for table in STATE_TABLES:
+                    copy_table(former, carryover, table)
+        except Damaged:  # otherwise no later cut could ever be erased
+            _recover_state(log, entry, carryover)
     carryover.execute("DELETE FROM pieces")
+
+
+def _recover_state(log: apsw.Connection, start: LogEntry, carryover: apsw.Connection) -> None:
+    """Derive the tables of a damaged carryover from those of the log, by removing what later entries have added. Named
+    versions keep their current names."""
+    for table in STATE_TABLES:
+        copy_table(log, carryover, table)
+    for entry in stored_entries(log, start.seq, last_position(log).seq):
+        carryover.executemany(DELETE_OUTCOME, [recorded.id for recorded in entry.outcomes])
+    carryover.execute(RESET_CLIENTS)
+    carryover.execute("DELETE FROM contracts WHERE version>?", (start.version,))
+    carryover.execute("DELETE FROM named_versions WHERE id>?", (start.seq,))

@@ -7,14 +7,15 @@ import shutil
 from contextlib import closing
 from pathlib import Path
 
+import apsw
 import pytest
 
-from sharelite.common.errors import RateLimited, Unavailable
+from sharelite.common.errors import DiskFull, RateLimited, Unavailable
 from sharelite.common.model import Edit, EncodedCommit, Expectation, Mutation
 from sharelite.pipeline.log_rebuild import rebuild_log
 from sharelite.project.project import Project
 from sharelite.sync.log.log_entry import PART_BYTES
-from sharelite.sync.log.project_log import read_commits
+from sharelite.sync.log.project_log import read_commits, read_log_start
 from tests.support.markers import files_with
 from tests.support.write_pipelines import databases, delete, put, reopen_pipeline, rows
 from tests.unit.project.test_project import open_project
@@ -122,6 +123,67 @@ def test_nothing_is_dropped_without_space_to_rewrite_the_files(
             assert project.history.first_version == 1
 
     asyncio.run(scenario())
+
+
+def test_erasing_waits_for_free_space(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # H15
+    usage = shutil.disk_usage(tmp_path)
+
+    async def scenario() -> None:
+        async with open_project(tmp_path, contract=NOTES) as (project, _):
+            for edit in (put("note", "a", body=MARKER), delete("note", "a")):
+                await project.mutate(Mutation("ann", Edit((edit,))))
+            await project.history.drop(3)
+            with monkeypatch.context() as full, pytest.raises(DiskFull):
+                full.setattr(shutil, "disk_usage", lambda _: usage._replace(free=1000))
+                await project.history.erase_dropped()
+            assert not list(tmp_path.glob("base-*"))
+            await project.history.erase_dropped()
+            assert files_with(MARKER, tmp_path) == []
+
+    asyncio.run(scenario())
+
+
+def test_a_damaged_carryover_does_not_prevent_the_next_cut(tmp_path: Path) -> None:  # H15, H16
+    def carryover() -> Path:
+        with closing(databases(tmp_path).log_reader()) as log:
+            start = read_log_start(log)
+        assert start is not None
+        return databases(tmp_path).base_path(start.carryover.hash)
+
+    async def scenario() -> None:
+        async with open_project(tmp_path, contract=NOTES) as (project, ann):
+            await project.mutate(ann.mutation(put("note", "a", body=MARKER + prose(100))))
+            await drop(project, 2)
+            carryover().write_bytes(b"damage")
+            await project.mutate(ann.mutation(delete("note", "a")))
+            await project.history.name_version("kept", "ann", 3)
+            await project.mutate(ann.mutation(put("note", "b")))
+            await project.history.name_version("later", "ann", 4)
+            await drop(project, 3)
+            assert files_with(MARKER, tmp_path) == []
+
+    asyncio.run(scenario())
+    with closing(apsw.Connection(str(carryover()))) as state:
+        assert state.execute("SELECT version FROM outcomes ORDER BY counter").get == [2, 3]
+        assert state.execute("SELECT counter FROM clients").get == 2
+        assert state.execute("SELECT name FROM named_versions").get == "kept"
+        assert state.execute("SELECT count(*) FROM contracts").get == 1
+
+
+def test_a_cut_at_a_snapshot_replaces_a_damaged_base(tmp_path: Path) -> None:  # H15
+    async def scenario() -> None:
+        async with open_project(tmp_path, contract=NOTES) as (project, _):
+            await project.mutate(Mutation("ann", Edit((put("note", "a", body=MARKER),))))
+            await drop(project, 2)
+            for path in tmp_path.glob("base-*.db"):
+                path.write_text(MARKER)
+            await project.mutate(Mutation("ann", Edit((put("note", "a", body="kept"),))))
+            await project.snapshot()
+            await drop(project, 3)
+            assert [name for name in files_with(MARKER, tmp_path) if not name.startswith("chunks/")] == []
+
+    asyncio.run(scenario())
+    assert rebuilt_rows(tmp_path, "SELECT body FROM note") == [("kept",)]
 
 
 def test_later_commits_keep_the_pieces_that_they_share_with_dropped_ones(tmp_path: Path) -> None:  # H15, Y7
