@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from functools import partial
 
 import apsw
@@ -26,6 +27,33 @@ MAX_SLACK_MS = DAY_MS
 #: A change only starts or moves the timer of a project, so it is not urgent.
 SCHEDULE = Schedule(quiet_seconds=60.0, max_lag_seconds=3600.0, max_backoff_seconds=3600.0, concurrency=1)
 RETRY_SECONDS = 5.0
+#: A clock that jumps forward by more than this may be wrong. Nothing is dropped until it has kept the new time so long.
+CLOCK_JUMP_SECONDS = 86_400.0
+
+
+class ClockWatch:
+    """Compares the time of day with the monotonic clock. It cannot tell that the time was wrong from the start."""
+
+    def __init__(self) -> None:
+        self._trusted_offset = now() / 1000 - time.monotonic()
+        self._jumped_at: float | None = None
+
+    def seconds_until_trusted(self) -> float:
+        monotonic = time.monotonic()
+        offset = now() / 1000 - monotonic
+        if (jump := offset - self._trusted_offset) > CLOCK_JUMP_SECONDS:
+            if self._jumped_at is None:
+                self._jumped_at = monotonic
+                logger.error(
+                    "the clock has jumped forward by %.0f days. If it is wrong, correct it within a day: "
+                    "retention periods then drop history by the new time",
+                    jump * 1000 / DAY_MS,
+                )
+            if (remaining := self._jumped_at + CLOCK_JUMP_SECONDS - monotonic) > 0:
+                return remaining
+        self._trusted_offset = max(self._trusted_offset, offset)
+        self._jumped_at = None
+        return 0.0
 
 
 class HistoryRetention(LogFollower):
@@ -42,6 +70,7 @@ class HistoryRetention(LogFollower):
         #: Workspaces whose period has changed since their projects were woken. None stands for all that have one.
         self._changed: set[str | None] = set()
         self._has_changes = asyncio.Event()
+        self._clock = ClockWatch()
         catalog.rows.on_change.append(self._on_row_change)
 
     def wants(self, project: str) -> bool:
@@ -77,6 +106,8 @@ class HistoryRetention(LogFollower):
                 return None
             if (remaining := oldest + period + min(period / 10, MAX_SLACK_MS) - now()) > 0:
                 return remaining / 1000
+            if seconds := self._clock.seconds_until_trusted():
+                return seconds
             if project != CATALOG_ID:
                 async with self._catalog.hold(project) as opened:
                     await self._drop_expired(opened)

@@ -138,6 +138,26 @@ def test_requests_that_need_a_dropped_version_say_so(server: ServerThread, plan:
     assert merge(plan, late)["changed"]
 
 
+def test_a_fork_can_be_merged_while_the_history_since_its_last_merge_is_kept(
+    server: ServerThread, plan: HttpProject
+) -> None:  # H22
+    other = fork(server, plan)
+    merged = other.do(["i", "note", ["b"], {"text": "first"}])
+    before_merge = plan.do(["u", "note", ["a"], {"text": "here"}])
+    merge(plan, other)
+    plan.do(["u", "note", ["b"], {"text": "changed here"}])
+    drop(server, plan, before_merge)
+    drop(server, other, merged)
+    other.do(["i", "note", ["c"], {"text": "second"}])
+    merge(plan, other)
+    assert plan.rows(NOTES) == [["a", "here"], ["b", "changed here"], ["c", "second"]]
+
+    drop(server, other, other.do(["d", "note", ["c"]]))
+    for refused in (request_merge(plan, other), request_merge(other, plan)):
+        assert error(refused) == (410, "version_gone")
+        assert "retention period" in refused.text and "export and import" in refused.text
+
+
 @pytest.mark.parametrize(("before", "code"), [("5", "version_gone"), ("0", "version_gone"), ("unknown", "not_found")])
 def test_an_unknown_version_drops_nothing(plan: HttpProject, before: str, code: str) -> None:  # H14
     assert error(plan.http.delete(f"{plan.at}/history", params={"before": before}))[1] == code

@@ -136,19 +136,20 @@ async def _merge(
 
 async def _changes_since_base(project: Project, other: Project, end: int, memory: Reservation) -> list[Change]:
     """The changes made in `other`, up to version `end`, since both projects last had the same rows. Raises Rejected
-    `unrelated`, `contract_changed`, `too_large` or `over_budget`."""
+    `unrelated`, `version_gone`, `contract_changed`, `too_large` or `over_budget`."""
     if project.contract.hash != other.contract.hash:
         raise Rejected(
             "contract_changed", "the projects have different contracts; upgrade both to the same contract first"
         )
     ours, theirs = [await each.readers.log(fork_source) for each in (project, other)]
     start = _fork_point(project, other, ours, theirs)
-    for each, version, whose in ((project, start[0], "this project"), (other, start[1], "the other project")):
-        if version < each.history.dropped_version:
-            why = f"the history of {whose} was dropped before version {each.history.first_version}"
-            raise Rejected("version_gone", f"{why}, and a merge needs it from version {version}; create a new fork")
-    last_merge = _last_merge(await project.readers.compare(partial(find_merges, start[0], project.version)), other)
-    last_merge_back = _last_merge(await other.readers.compare(partial(find_merges, start[1], end)), project)
+    kept = (max(start[0], project.history.dropped_version), max(start[1], other.history.dropped_version))
+    last_merge = _last_merge(await project.readers.compare(partial(find_merges, kept[0], project.version)), other)
+    last_merge_back = _last_merge(await other.readers.compare(partial(find_merges, kept[1], end)), project)
+    # If the last merge from the other project is the newest common state, nothing before it is needed.
+    needed = last_merge if last_merge[0] > last_merge_back[1] else start
+    _require_history(project, needed[0], "this project")
+    _require_history(other, needed[1], "the other project")
     common = max(start[0], last_merge[0], last_merge_back[1])
     for change in await project.history.contract_changes():
         if change.version > common:
@@ -164,6 +165,16 @@ async def _changes_since_base(project: Project, other: Project, end: int, memory
         for change in await project.readers.compare(partial(_read_changes, memory, start[0], last_merge_back[1], ()))
     ]
     return await other.readers.compare(partial(_read_changes, memory, start[1], end, back))
+
+
+def _require_history(project: Project, version: int, label: str) -> None:
+    if version < project.history.dropped_version:
+        raise Rejected(
+            "version_gone",
+            f"a merge needs the history of {label} from version {version}, but an owner or the workspace's retention "
+            f"period has dropped it before version {project.history.first_version}. Both projects keep their rows: "
+            "export and import those that you need, and continue in a new fork",
+        )
 
 
 def _read_changes(

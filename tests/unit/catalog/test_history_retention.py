@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from sharelite.catalog import history_retention
 from sharelite.catalog.catalog import Catalog
 from sharelite.catalog.catalog_records import ProjectSettings, now
 from sharelite.catalog.history_retention import DAY_MS, HistoryRetention
@@ -78,6 +81,24 @@ def test_a_project_waits_until_its_oldest_commit_expires(tmp_path: Path, days_ag
         return await HistoryRetention(catalog, 30).run(id)
 
     assert run(tmp_path, scenario) == pytest.approx(11 * 86_400, abs=600)
+
+
+def test_a_clock_that_jumps_forward_drops_nothing_for_a_day(
+    tmp_path: Path, days_ago: SetAge, monkeypatch: pytest.MonkeyPatch
+) -> None:  # H23
+    async def scenario(catalog: Catalog, _: SnapshotStores) -> None:
+        id = await idle_project(catalog, "a", days_ago)
+        await catalog.workspaces.update("a", "ann", retention_days=40)
+        job = HistoryRetention(catalog, 30)
+        monkeypatch.setattr(history_retention, "now", lambda: now() + 1000 * DAY_MS)
+        assert await job.run(id) == pytest.approx(86_400, abs=600)
+        assert await first_version(catalog, id) == 1
+
+        monkeypatch.setattr(history_retention, "time", SimpleNamespace(monotonic=lambda: time.monotonic() + 86_400))
+        await job.run(id)
+        assert await first_version(catalog, id) == 5
+
+    run(tmp_path, scenario)
 
 
 def test_the_catalog_forgets_deleted_projects(tmp_path: Path, days_ago: SetAge) -> None:  # H20
