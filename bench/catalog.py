@@ -8,6 +8,8 @@ from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
+import apsw
+
 from sharelite.access.auth import Identity
 from sharelite.catalog.project_folders import CATALOG_ID
 from sharelite.storage.files import Files
@@ -46,8 +48,11 @@ def filled(data: Path, count: int) -> Path:
     with ServerThread(data):
         pass
     databases = ProjectDatabases(Files(), data / "catalog", CATALOG_ID)
-    with closing(databases.data("apply")) as rows, rows:
-        rows.execute(FILL.format(count=count))
+    with closing(databases.data("apply")) as rows:
+        with rows:
+            rows.execute(FILL.format(count=count))
+        # A start rewrites the write-ahead log. A server keeps it short, but this one has the whole filling.
+        rows.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
     databases.close()
     return data
 
@@ -102,9 +107,9 @@ def start(bench: Bench, entries: int) -> list[Figure]:
 
 
 def start_costs(data: Path) -> tuple[float, int]:
-    """Processor time and KiB of memory, after the first list."""
+    """Processor time and KiB of memory, after a crash and the first list."""
     with RunningServer(data) as server:
-        server.stop()  # the first start follows the filling, not a shutdown of the server
+        server.kill()
         server.start()
         assert len(server.request("GET", "/v1/projects")[1]["projects"]) == FEW, "the catalog has lost its filling"
         return common.cpu_seconds(server.pid), common.memory_kib(server.pid)

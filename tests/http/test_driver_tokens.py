@@ -301,3 +301,12 @@ def test_after_a_fork_each_process_has_a_connection_of_its_own(tmp_path: Path, m
         "exit 0",
         "['before', 'child', 'open', 'parent']",
     ], done.stderr
+
+
+def test_the_response_to_an_oversized_token_has_the_reason(tmp_path: Path) -> None:  # P1
+    path = key_file(tmp_path)
+    grants = Grants(projects={f"{number:032x}": "editor" for number in range(150)})
+    token = issue(load_keys(path).keys["main"], "main", "ann", grants, 600)
+    with ServerThread(tmp_path / "data", keys=path) as guarded:
+        response = guarded.http.get("/v1/projects", headers={"authorization": f"Bearer {token}"})
+    assert response.status_code == 401 and "too long" in response.json()["error"]["message"]

@@ -9,8 +9,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import apsw
 import pytest
 
+from bench.catalog import filled
 from tests.support.http_project import error
 from tests.support.server_thread import NOTES, ServerThread
 from tests.support.tenants import Caller, login
@@ -89,6 +91,33 @@ def test_pages_have_every_project_once_and_in_order(
         found += [project["title"] for project in page["projects"]]
         after = f"&after={page['next']}"
     assert (found, page["next"]) == (expected[::-1] if sort[0] == "-" else expected, None)
+
+
+def test_the_cost_of_lists_does_not_grow_with_the_projects_of_others(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:  # P18
+    steps: list[int] = []
+
+    def count_steps(event: dict[str, Any]) -> None:
+        steps.append(event["stmt_status"]["SQLITE_STMTSTATUS_VM_STEP"])
+
+    def trace(connection: apsw.Connection) -> None:
+        if connection.readonly("main") and Path(connection.filename).parent.name == "catalog":
+            connection.trace_v2(apsw.SQLITE_TRACE_PROFILE, count_steps)
+
+    others = 10_000
+    data = filled(tmp_path / "data", others)
+    monkeypatch.setattr(apsw, "connection_hooks", [*apsw.connection_hooks, trace])
+    with ServerThread(data, authenticate=login) as server:
+        project = Caller(server, "ada:acme:member").create("acme")
+        steps.clear()
+        for token in ("ada", "ada:acme:member", "ada:acme:owner"):
+            for path in ("projects", "projects?sort=title&q=user", "workspaces/acme/projects"):
+                Caller(server, token).do("GET", path)
+        Caller(server, "ada:acme:member").do("GET", "contracts")
+        assert Caller(server, None).status("GET", "projects") == 401
+        assert [each["id"] for each in Caller(server, "ada").do("GET", "projects")["projects"]] == [project]
+        assert 0 < sum(steps) < others, "SQLite needs several steps for each row that it reads"
 
 
 def test_a_list_unites_workspaces_and_shared_projects(server: ServerThread, ada: Caller, acme: str) -> None:  # P18
