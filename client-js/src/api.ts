@@ -9,10 +9,21 @@
  *   `scene` , `scene/title`        a singleton and one of its properties (singletons have no key segment)
  * Key segments are percent-encoded (encodeURIComponent). The parts of a composite key are joined with `,`.
  */
-import type { InputAt, ItemAt, PathOf, Registered, Tag, ValueAt } from './typed.js';
+import type { InputAt, ItemAt, PathOf, Registered, RowSelection, Tag, ValueAt } from './typed.js';
 import type { Json, Tree, Value, WireChange, Key } from './values.js';
 
-export type { InputAt, ItemAt, PathOf, Register, Registered, Tag, ValueAt } from './typed.js';
+export type {
+  InputAt,
+  ItemAt,
+  PathOf,
+  Register,
+  Registered,
+  RowCondition,
+  RowSelection,
+  Tag,
+  ValueAt,
+  ValueCondition,
+} from './typed.js';
 export type { Key, Tree, Value } from './values.js';
 
 /** Ends the subscription. Further calls do nothing. */
@@ -92,9 +103,20 @@ export interface Status {
   user?: string;
   /** The user's display name, once the store has connected. */
   name?: string;
-  role?: 'reader' | 'editor' | 'owner';
-  /** Paths that a reader may write nevertheless. `canWrite` checks a path. */
-  edits?: readonly string[];
+  /** `reader`, `editor`, `owner`, or a role of the contract. */
+  role?: string;
+  /**
+   * Where the user may write, by table. Missing for a built-in role without a selection. Use `canWrite` to check a path.
+   */
+  rules?: { readonly [table: string]: WriteRule };
+  /** Set if the store holds only a part of the project. It changes whenever that part is another one. */
+  scope?: string;
+  /** Whether the role hides something. Then history, search, snapshots and SQL on the server are denied. */
+  hides?: boolean;
+  /** Set if the role hides something. It changes whenever the role reads another part, regardless of the selection. */
+  readable?: string;
+  /** The selection that is loaded (`OpenOptions.only`, `Store.select`). */
+  only?: RowSelection;
   engine: string;
   /**
    * Where unanswered and rejected edits are stored: on this device (see `OpenOptions.device`), on it until the browser
@@ -102,6 +124,25 @@ export interface Status {
    */
   storage: 'device' | 'session' | 'memory';
 }
+
+/** Where a user may write in a table. A row must meet all three conditions before and after a change. */
+export interface WriteRule {
+  /** The rows that the role may read. */
+  read: RuleCondition;
+  /** What the selection adds to `read`. */
+  selected: RuleCondition;
+  /** What the role's `write` adds to `read`. */
+  write: RuleCondition;
+  /** The only columns that the user may update. null: all columns, and the user may also insert and delete. */
+  change: readonly string[] | null;
+}
+/** Holds if all tests of at least one clause pass. */
+export type RuleCondition = readonly (readonly RuleTest[])[];
+/** A column has one of some values, is in a range, or refers to a row in the scope. Values are encoded as on the wire. */
+export type RuleTest =
+  | { column: string; in: readonly Json[] }
+  | { column: string; min: Json; max: Json; null: boolean }
+  | { columns: readonly string[]; table: string; target: readonly string[]; writable: boolean };
 
 /** How to send a mutation. */
 export interface WriteOptions {
@@ -323,6 +364,8 @@ export interface RejectedEdit {
   mutation: {
     /** The contract that it was written for. */
     contract?: string;
+    /** The selection under which it was made. */
+    only?: RowSelection;
     changes?: WireChange[];
     missing?: 'reject' | 'skip';
     expect?: Json[][];
@@ -375,9 +418,8 @@ export interface Sender {
   user?: string;
   /** The display name in their token, if it has one. Unlike `user`, it need not be unique. */
   name?: string;
-  role: NonNullable<Status['role']>;
-  /** Paths that a reader may write nevertheless. */
-  edits?: readonly string[];
+  /** `reader`, `editor`, `owner`, or a role of the contract. */
+  role: string;
   /**
    * Whether the sender may write anything in this project. Do not treat messages of senders who cannot as trusted data.
    */
@@ -397,7 +439,10 @@ export interface Presence {
   subscribe(callback: (peers: Presence['peers']) => void): Unsubscribe;
 }
 
-/** An open project: a local copy of the whole database that is kept in sync with the server. */
+/**
+ * An open project: a local database that is kept in sync with the server. It holds the user's scope: the rows and
+ * properties that their role may read, narrowed by `only`.
+ */
 export interface Store<P = Registered> {
   /** The project id. */
   readonly project: string;
@@ -446,9 +491,18 @@ export interface Store<P = Registered> {
   set<K extends string>(path: PathOf<P, K>, value: InputAt<P, K>, options?: WriteOptions): Sent;
   /**
    * Whether the user may write at a path: set a property, add to a list or delete a row. Without a path: whether they
-   * may write anything. False for places that are not in the contract. The server makes the final decision.
+   * may write anything. False for places that are not in the contract. With a role of the contract, the answer depends
+   * on the row's present values. The server makes the final decision.
    */
   canWrite<K extends string>(path?: PathOf<P, K>): boolean;
+  /**
+   * Replaces the selection (see `OpenOptions.only`); without one, loads all rows. Resolves when the rows are loaded.
+   * Subscribers are told the differences with the origin `load`. Pending edits, drafts and undo steps are kept.
+   *
+   * Rejects with StoreError, and keeps the present selection, if the new one is invalid or too large, or the server
+   * cannot be reached. Of several calls, the last one wins; a call that it overtakes settles together with it.
+   */
+  select(only?: RowSelection<P>): Promise<void>;
   /** Calls a server function. Its changes appear when its commit arrives. */
   call(name: string, args: Record<string, unknown>): Sent;
   /** Opens a draft for the whole project, or for what is at and below the given paths. */
@@ -479,7 +533,7 @@ export interface Store<P = Registered> {
 }
 
 /** Which project to open, and how. */
-export interface OpenOptions {
+export interface OpenOptions<P = Registered> {
   /**
    * URL of the server, e.g. `http://127.0.0.1:8080`, or of several cluster nodes; the client uses one that answers.
    * Optional in pages that the server itself serves.
@@ -496,6 +550,12 @@ export interface OpenOptions {
    * has this document opens without asking the server for a newer one.
    */
   contract?: string | Record<string, unknown>;
+  /**
+   * Loads only the rows that meet a condition, by table: `{ element: { storey: ['S1', 'S2'] } }`. Tables that are not
+   * named load whole. Rows enter and leave as they change. You can change only the rows that the store holds, and an
+   * edit that would move a row out fails with `outside_selection`.
+   */
+  only?: RowSelection<P> | undefined;
   /** JWT, API key or the token of a link. A function is called again for each connection. */
   token?: string | (() => string | Promise<string>);
   /**
@@ -531,4 +591,4 @@ export interface DeviceCopy {
 }
 
 /** Opens a project and keeps it in sync. Rejects with StoreError if it cannot be loaded. */
-export type OpenStore = <P = Registered>(options: OpenOptions) => Promise<Store<P>>;
+export type OpenStore = <P = Registered>(options: OpenOptions<NoInfer<P>>) => Promise<Store<P>>;

@@ -1,5 +1,5 @@
 /** Entry point of the package. `api.ts` documents the types. */
-import type { OpenStore } from './api.js';
+import type { OpenOptions, OpenStore } from './api.js';
 import { openStoreOn } from './store/open-store.js';
 
 export type * from './api.js';
@@ -29,4 +29,4 @@ export type { OpenTransport, Socket, Transport, TransportListener } from './sync
 export type { Timers } from './sync/timers.js';
 
 /** Opens a project and keeps it in sync. Rejects with StoreError if it cannot be loaded. */
-export const openStore: OpenStore = (options) => openStoreOn(options);
+export const openStore: OpenStore = (options) => openStoreOn(options as OpenOptions);

@@ -63,6 +63,23 @@ export type TableOf<P, N extends string> =
 export type RowOf<P, N extends string> =
   IsUntyped<P, N> extends true ? { [property: string]: Tree } : WithoutLists<RowAt<P, N>>;
 
+/** The rows to load, by table. The name of a nested list has a dot: `route.points`. */
+export type RowSelection<P = Registered> = 0 extends 1 & P
+  ? { readonly [table: string]: RowCondition }
+  : { readonly [N in Names<P>]?: RowCondition<keyof RowAt<P, N> & string> } & {
+      readonly [list: `${string}.${string}`]: RowCondition;
+    };
+/** All rows, none, those that meet all conditions of an object, or those that meet any object of a list. */
+export type RowCondition<Name extends string = string> = boolean | Conditions<Name> | readonly Conditions<Name>[];
+/**
+ * A constant, any constant of a list, or an inclusive range. `$user` is the user's name. `$readable`: the property refers
+ * to a row that the store holds.
+ */
+export type ValueCondition = Constant | readonly Constant[] | { min?: string | number; max?: string | number };
+
+type Constant = string | number | boolean | null;
+type Conditions<Name extends string> = { readonly [Property in Name | `${Name}.${string}`]?: ValueCondition };
+
 /** Whether nothing is known about the project or the path. */
 type IsUntyped<P, K extends string> = 0 extends 1 & P ? true : string extends K ? true : false;
 

@@ -11,7 +11,10 @@ export class Confirmed {
   readonly position: Position;
   tables: Map<string, TableInfo>;
 
-  constructor(private readonly db: Db) {
+  constructor(
+    private readonly db: Db,
+    private readonly isScoped: boolean,
+  ) {
     this.position = readPosition(db);
     this.tables = readTables(db);
   }
@@ -21,8 +24,9 @@ export class Confirmed {
   }
 
   /** Returns the commits that are new here. Throws `Diverged` if one before them is missing. */
-  fresh(commits: readonly ServerCommit[]): ServerCommit[] {
+  fresh(commits: readonly ServerCommit[], allowsGaps: boolean): ServerCommit[] {
     const fresh = commits.filter((commit) => commit.v > this.version);
+    if (allowsGaps) return fresh;
     fresh.forEach((commit, i) => {
       const wanted = this.version + 1 + i;
       if (commit.v !== wanted) throw new Diverged(commit.v, `version ${wanted} is missing`);
@@ -35,15 +39,16 @@ export class Confirmed {
    * Changes are not captured. Foreign keys are turned off only if they could have an effect, because that makes SQLite
    * prepare every statement again.
    */
-  apply(commits: readonly ServerCommit[], { capture, references, deferred }: Edits): void {
-    const off =
-      !deferred || commits.some((commit) => commit.steps !== undefined || references.mayCascade(commit.changes));
+  apply(commits: readonly ServerCommit[], version: number, { capture, references, deferred }: Edits): void {
+    const isAffected = ({ steps, changes }: ServerCommit): boolean =>
+      steps !== undefined || references.mayCascade(changes) || (this.isScoped && references.mayDangle(changes));
+    const off = !deferred || commits.some(isAffected);
     if (off) this.db.all('PRAGMA foreign_keys=OFF');
     try {
-      this.transaction(commits.at(-1)!.v, () => {
+      this.transaction(version, () => {
         capture.enable(false);
         for (const commit of commits) this.write(commit);
-        writeVersion(this.db, commits.at(-1)!.v);
+        writeVersion(this.db, version);
         capture.enable(true);
       });
     } catch (error) {
@@ -52,7 +57,7 @@ export class Confirmed {
     } finally {
       if (off) this.db.all('PRAGMA foreign_keys=ON');
     }
-    this.position.version = commits.at(-1)!.v;
+    this.position.version = version;
   }
 
   private transaction(version: number, action: () => void): void {

@@ -41,13 +41,15 @@ export class Core {
 
   /**
    * From here on, only the core may write to the database. `renames` is called after a schema change and returns a
-   * function that translates earlier operations.
+   * function that translates earlier operations. `isScoped`: the database holds only a part of the project, so its
+   * references may dangle.
    */
   constructor(
     readonly db: Db,
     private readonly renames: () => Rename = () => (operation) => operation,
+    isScoped = false,
   ) {
-    this.confirmed = new Confirmed(db);
+    this.confirmed = new Confirmed(db, isScoped);
     this.stack = new Stack(db, this.tables);
   }
 
@@ -92,15 +94,20 @@ export class Core {
   /**
    * Applies commits, which must follow `version` without gaps (earlier ones are skipped), and removes the answered
    * no-ops and rejections. Throws `Diverged`. `own`: the ids of this client. Only commits of others can conflict with
-   * drafts.
+   * drafts. `to`: the version that a scope reaches; its commits may have gaps.
    */
-  receive(commits: readonly ServerCommit[], answered: readonly MutationId[] = [], own?: Clients): RebaseResult {
-    const fresh = this.confirmed.fresh(commits);
+  receive(
+    commits: readonly ServerCommit[],
+    answered: readonly MutationId[] = [],
+    own?: Clients,
+    to?: number,
+  ): RebaseResult {
+    const fresh = this.confirmed.fresh(commits, to !== undefined);
     for (const { id, changes, by, by_name: byName } of fresh)
       if (own !== undefined && !(id && own.has(id[0])))
         for (const draft of this.stack.drafts) draft.receive(changes, { by, byName });
     const done = [...answered, ...fresh.flatMap((commit) => (commit.id ? [commit.id] : []))];
-    const rebased = this.stack.rebase(() => this.confirm(fresh), done);
+    const rebased = this.stack.rebase(() => this.confirm(fresh, to ?? fresh.at(-1)?.v ?? this.version), done);
     for (const commit of fresh) touch(rebased.touched, commit.changes);
     return { ...rebased, schema: fresh.some((commit) => commit.steps !== undefined) };
   }
@@ -255,13 +262,13 @@ export class Core {
       this.stack.unreported = this.stack.rebase(() => this.stack.edits.capture.install());
   }
 
-  private confirm(commits: readonly ServerCommit[]): void {
-    if (commits.length === 0) return;
+  private confirm(commits: readonly ServerCommit[], version: number): void {
+    if (version <= this.version) return;
     const schema = commits.some((commit) => commit.steps !== undefined);
     const captured = this.stack.edits.capture.ready;
     if (schema) this.stack.edits.capture.remove();
     try {
-      this.confirmed.apply(commits, this.stack.edits);
+      this.confirmed.apply(commits, version, this.stack.edits);
     } finally {
       if (schema) this.stack.setTables(this.tables, captured, this.renames());
     }

@@ -45,6 +45,17 @@ export class References {
     });
   }
 
+  /** Whether these changes, which are not applied yet, could leave a reference without its target. */
+  mayDangle(changes: readonly Change[]): boolean {
+    return changes.some(([op, name, key, now]) =>
+      this.outgoing.get(name)?.some(({ columns, target, targetColumns }) => {
+        if (op !== 'i') return op === 'u' && columns.some((column) => column in now);
+        const values = this.valuesBefore(name, key, now, columns);
+        return !values.includes(null) && !this.exists(target, targetColumns, values);
+      }),
+    );
+  }
+
   /** Throws `CannotApply` with code `reference`. */
   check(changes: readonly Change[]): void {
     for (const change of changes) {

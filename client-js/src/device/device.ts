@@ -1,5 +1,5 @@
 /** The copy of a project on this device, as the page uses it. A worker reads and writes the files. */
-import type { OpenOptions, Outcome } from '../api.js';
+import type { OpenOptions, Outcome, RowSelection } from '../api.js';
 import { StoreError, report } from '../errors.js';
 import { LoadedProject } from '../store/loaded.js';
 import { mutationOf, idOf } from '../store/rejected.js';
@@ -136,7 +136,8 @@ export class Device implements RowSource, Journal {
     const { http, platform } = this;
     try {
       const stored = await this.loadStored();
-      const opened = stored ?? (await this.load(this.copy.currentId ?? (await http.project(options)), downloaded));
+      const opened =
+        stored ?? (await this.load(this.copy.currentId ?? (await http.project(options)), options.only, downloaded));
       await waitForPatternEngine(opened.loaded.contract.document, platform.timers);
       const store = this.startStore(opened);
       if (stored !== undefined) {
@@ -151,8 +152,8 @@ export class Device implements RowSource, Journal {
   }
 
   /** Also replaces the stored file. Rejects with StoreError if the server has answered another user. */
-  async load(project: string, downloaded?: ProjectFile): Promise<OpenedProject> {
-    const file = await this.file.download(project, downloaded);
+  async load(project: string, only?: RowSelection, downloaded?: ProjectFile): Promise<OpenedProject> {
+    const file = await this.file.download(project, only, downloaded);
     const { bytes, identity } = file;
     if (!this.accepts(identity))
       throw new StoreError(

@@ -10,7 +10,7 @@ import type { MutationId, Presence, Tree } from '../api.js';
 import type { LiveStore } from '../store/store.js';
 import { NamedTimers } from '../sync/named-timers.js';
 import type { Platform } from '../sync/platform.js';
-import { sender } from '../sync/server-messages.js';
+import { senderOf } from '../sync/server-messages.js';
 import { isNewer, type SharedRevision } from '../sync/revision.js';
 import type { Transport, TransportListener } from '../sync/transport.js';
 import { SharedPresence } from './shared-presence.js';
@@ -111,7 +111,7 @@ export class SharedConnection {
         return this.presence.set(from, message.state);
       case 'signal':
         this.forward(JSON.stringify(message));
-        return store.signalled(message.topic, message.data, from, sender(store.status));
+        return store.signalled(message.topic, message.data, from, senderOf(store.status));
     }
     if (message.claim.client !== leader?.client || message.claim.counter !== leader.counter) return;
     if (message.type === 'resigned') this.changeLeader(undefined);
@@ -136,9 +136,9 @@ export class SharedConnection {
 
   /** Equal in windows to which the server would send the same messages from now on. */
   private get state(): string | undefined {
-    const { user, role, edits } = this.store.status;
+    const { user, role, rules, scope } = this.store.status;
     return this.session?.isWelcomed && !this.session.isInCommit
-      ? JSON.stringify([this.store.position(), user, role, edits])
+      ? JSON.stringify([{ ...this.store.position(), loaded: undefined }, user, role, rules, scope])
       : undefined;
   }
 

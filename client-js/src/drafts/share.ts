@@ -10,7 +10,6 @@ import { StoreError, invalid } from '../errors.js';
 import { Callbacks } from '../callbacks.js';
 import { pluginHost, type PluginHost } from '../store/plugin-host.js';
 import { LocalDraft } from './draft.js';
-import { Rights } from '../store/rights.js';
 import { overlay } from './overlay.js';
 
 const TOPIC = 'sharelite draft';
@@ -128,20 +127,17 @@ class RemoteDrafts implements SharedDrafts {
     for (const name of [...this.layers.keys()]) this.removeLayer(name);
   }
 
-  /**
-   * Any client can send a signal, so changes of rows that the sender may not write are ignored. The others are only
-   * shown.
-   */
+  /** Any client can send a signal, so the drafts of users who may not edit are ignored. The others are only shown. */
   private receive(data: unknown, from: string, by: Sender): void {
     // Windows of the same user have the draft itself.
     if (this.host.channel?.clients.has(from)) return;
     const { draft, changes, version } = (data ?? {}) as Partial<Message>;
     const name = `${from} ${String(draft)}`;
+    if (!by.canEdit) return this.removeLayer(name);
     if (!Array.isArray(changes)) return this.onDraftClosed(name, version);
     try {
       const layer = this.layers.get(name) ?? { from, id: undefined, changes: [], cancelExpiry: () => undefined };
       const decoded = changes.map(decodeChange);
-      new Rights(this.host.loaded, by).check(decoded);
       layer.changes = decoded;
       layer.hideAtVersion = undefined;
       this.layers.set(name, layer);
@@ -150,7 +146,6 @@ class RemoteDrafts implements SharedDrafts {
       this.updateLayer(layer);
       this.callbacks.emit();
     } catch (error) {
-      if (error instanceof StoreError && error.code === 'forbidden') return this.removeLayer(name);
       if (!(error instanceof WireError)) throw error;
     }
   }

@@ -258,8 +258,8 @@ class FormBinding implements BoundForm {
 
   /** The user's role and rights can change at any time. */
   private applyRights(): void {
-    const { role, edits } = this.store.status;
-    const rights = JSON.stringify([role, edits]);
+    const { role, rules } = this.store.status;
+    const rights = JSON.stringify([role, rules]);
     if (rights === this.rights) return;
     this.rights = rights;
     this.form.setPattern(this.store.canWrite() ? 'editable' : 'readOnly');

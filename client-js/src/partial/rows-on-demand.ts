@@ -37,7 +37,7 @@ export class RowsOnDemand implements RowSource {
   }
 
   /** The changes of known rows. Throws for a change of the contract, so that the store loads its file again. */
-  select(commits: ServerCommit[], own: Clients): ServerCommit[] {
+  filter(commits: ServerCommit[], own: Clients): ServerCommit[] {
     return commits.map((commit) => {
       if (commit.steps !== undefined) throw new StoreError('reset', 'the contract has changed');
       this.selected.emit(commit);

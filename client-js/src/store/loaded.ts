@@ -1,6 +1,7 @@
 /** A loaded project: its database and core, its contract, and everything derived from the contract. */
 import type { Tree } from '../api.js';
 import { Core } from '../core/core.js';
+import { Diverged } from '../core/core-errors.js';
 import type { ServerCommit, Rename } from '../core/core-types.js';
 import { readContractChanges } from '../core/position.js';
 import { readContract } from '../contract/read-contract.js';
@@ -10,6 +11,7 @@ import type { Db, Engine } from '../engine/types.js';
 import { StoreError, attempt } from '../errors.js';
 import { readPlace } from '../paths/read-tree.js';
 import { Paths, type Place } from '../paths/place.js';
+import type { FileScope } from '../sync/http.js';
 import { readCommits } from '../sync/server-messages.js';
 import { EditValidator } from '../validate/edit.js';
 import { loadPatternEngine } from '../validate/patterns.js';
@@ -30,22 +32,23 @@ export class LoadedProject {
     readonly db: Db,
     readonly project: string,
     readonly engine: Engine['name'],
+    readonly scope: FileScope,
   ) {
     this.contract = contractIn(db);
     this.paths = new Paths(this.contract);
     this.validator = validatorOf(this.contract);
-    this.core = new Core(db, () => this.schemaChanged());
+    this.core = new Core(db, () => this.schemaChanged(), scope.signature !== undefined);
   }
 
   /** Throws StoreError if the bytes are not a database of this project. */
-  static load(engine: Engine, bytes: Uint8Array, project: string): LoadedProject {
+  static load(engine: Engine, bytes: Uint8Array, project: string, scope: FileScope = {}): LoadedProject {
     let db: Db | undefined;
     try {
       db = engine.open(bytes);
       const [found] = db.get(POSITION) ?? [];
       if (found !== project)
         throw new StoreError('wrong_project', `the server sent the database of ${String(found)}, not of ${project}`);
-      return new LoadedProject(db, project, engine.name);
+      return new LoadedProject(db, project, engine.name, scope);
     } catch (error) {
       db?.close();
       if (error instanceof StoreError) throw error;
@@ -92,12 +95,18 @@ export class LoadedProject {
   /** Applies commits from messages of the server, which may overlap. */
   catchUp(messages: readonly string[]): void {
     const commits: ServerCommit[] = [];
-    for (const message of messages.map(readCommits)) {
-      const reached = commits.at(-1)?.v ?? this.core.version;
-      commits.push(...message.commits.filter(({ v }) => v > reached));
-      this.core.position.digest = message.digest;
+    let reached = this.core.version;
+    let hasSpans = false;
+    for (const { commits: all, digest, span } of messages.map(readCommits)) {
+      if (span !== undefined && span.from > reached) throw new Diverged(span.to, `version ${reached + 1} is missing`);
+      const end = span?.to ?? all.at(-1)?.v ?? reached;
+      if (end < reached) continue;
+      commits.push(...all.filter(({ v }) => v > reached));
+      this.core.position.digest = digest;
+      hasSpans ||= span !== undefined;
+      reached = end;
     }
-    this.core.receive(commits);
+    this.core.receive(commits, [], undefined, hasSpans ? reached : undefined);
   }
 
   place(path: string): Place {

@@ -24,7 +24,7 @@ export async function openStoreOn(
   const devices = options.device ? await import('../device/device.js') : undefined;
   const device = await devices?.openDevice(options, file, http, platform);
   if (device !== undefined) return device.openStore(options, downloaded);
-  return startStore(file, await file.load(await http.project(options), downloaded), http, platform);
+  return startStore(file, await file.load(await http.project(options), options.only, downloaded), http, platform);
 }
 
 /** Starts a store that has a connection of its own, and keeps its edits in memory. */

@@ -1,5 +1,5 @@
 /** Encodes mutations for the server. */
-import type { Expectation, WriteOptions } from '../api.js';
+import type { Expectation, RowSelection, WriteOptions } from '../api.js';
 import { encodeChange, encodeKey, row, type Json } from '../capture/wire.js';
 import type { Change, TableInfo } from '../core/core-types.js';
 import { invalid } from '../errors.js';
@@ -13,10 +13,12 @@ export function pushBody(
   changes: readonly Change[],
   tables: Tables,
   options: WriteOptions,
+  only?: RowSelection,
 ): Record<string, unknown> {
   const { tag, missing, expect } = options;
   return {
     contract,
+    only,
     changes: changes.map((change) => encodeChange(withoutOldValues(change), tables.get(change[1])!.types)),
     expect: expect?.length ? expect.map((item) => encodeExpectation(item, tables)) : undefined,
     missing,

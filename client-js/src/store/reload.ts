@@ -1,11 +1,12 @@
 /**
- * Reloads the project under an open store. Pending mutations and drafts are kept, and the old state is shown until the
- * new one is ready.
+ * Reloads the project under an open store: because its rows no longer match the server's, or with another selection.
+ * Pending mutations and drafts are kept, and the old state is shown until the new one is ready.
  */
-import type { Status } from '../api.js';
+import type { RowSelection, Status } from '../api.js';
 import { StoreError, report } from '../errors.js';
 import { Backoff } from '../sync/backoff.js';
 import type { ServerConnection } from '../sync/connection.js';
+import type { Identity } from '../sync/server-messages.js';
 import type { Timers } from '../sync/timers.js';
 import type { LoadedProject } from './loaded.js';
 import type { RowSource } from './row-source.js';
@@ -16,12 +17,25 @@ export interface ReloadHost {
   readonly closed: boolean;
   readonly connection: ServerConnection;
   state(connection: Status['connection'], error: Status['error']): void;
-  replace(loaded: LoadedProject): void;
+  /** The present selection, with the names that the server's contract has now. */
+  currentSelection(): Promise<RowSelection | undefined>;
+  replace(loaded: LoadedProject, identity: Identity): void;
+}
+
+/** The newest call of `select` that waits, and the promises of all such calls. */
+interface SelectRequest {
+  only: RowSelection | undefined;
+  callers: { resolve(): void; reject(error: unknown): void }[];
 }
 
 export class Reload {
   private readonly backoff: Backoff;
   private tried = false;
+  private isRunning = false;
+  /** Why the rows cannot be trusted. */
+  private stale: Status['error'];
+  private requested: SelectRequest | undefined;
+  private endPause: (() => void) | undefined;
 
   constructor(
     private readonly store: ReloadHost,
@@ -37,36 +51,96 @@ export class Reload {
     this.backoff.reset();
   }
 
-  /** Runs immediately the first time. Repeated reloads wait longer and longer. */
-  async run(reason: Error): Promise<void> {
-    let shown = statusError(reason, 'reset');
-    for (;;) {
-      this.store.state('connecting', shown);
-      if (this.tried) await this.pause();
-      this.tried = true;
-      if (this.store.closed) return;
-      try {
-        const { loaded } = await this.source.load(this.store.project);
-        if (this.store.closed) return loaded.core.close();
-        this.store.replace(loaded);
-        // A subscriber may have closed the store.
-        if (!this.store.closed) this.store.connection.start();
-        return;
-      } catch (error) {
-        if (this.store.closed) return;
-        if (!(error instanceof StoreError)) report(error);
-        shown = statusError(error as Error, 'internal');
-        if (FINAL.has(shown.code)) return this.store.state('offline', shown);
-      }
+  /** Reloads immediately the first time. Repeated reloads wait longer and longer. */
+  reset(reason: Error): void {
+    this.stale = statusError(reason, 'reset');
+    void this.run();
+  }
+
+  /** Tries once. If that fails, the store continues with the selection that it has. */
+  select(only: RowSelection | undefined): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.requested = { only, callers: [...(this.requested?.callers ?? []), { resolve, reject }] };
+      this.endPause?.();
+      void this.run();
+    });
+  }
+
+  /** Loads one file at a time. The connection is paused meanwhile, so that no file is older than the rows it replaces. */
+  private async run(): Promise<void> {
+    if (this.isRunning) return;
+    this.isRunning = true;
+    const { store } = this;
+    store.connection.pause();
+    let hasGivenUp = false;
+    while (this.requested !== undefined || (this.stale !== undefined && !store.closed && !hasGivenUp)) {
+      store.state('connecting', this.stale);
+      if (this.requested === undefined && this.tried) await this.pause();
+      const request = this.requested;
+      this.requested = undefined;
+      if (request !== undefined) await this.loadSelection(request);
+      else hasGivenUp = !(await this.loadAgain());
+    }
+    this.isRunning = false;
+    // A subscriber may have closed the store.
+    if (store.closed) return;
+    if (this.stale === undefined) store.connection.start();
+    else store.state('offline', this.stale);
+  }
+
+  private async loadSelection({ only, callers }: SelectRequest): Promise<void> {
+    try {
+      await this.load(only);
+      for (const caller of callers) caller.resolve();
+    } catch (error) {
+      for (const caller of callers) caller.reject(error);
     }
   }
 
+  /** Returns false if it has failed and would fail again. */
+  private async loadAgain(): Promise<boolean> {
+    this.tried = true;
+    try {
+      if (!this.store.closed) await this.load(await this.store.currentSelection());
+      return true;
+    } catch (error) {
+      if (!(error instanceof StoreError) && !this.store.closed) report(error);
+      this.stale = statusError(error as Error, 'internal');
+      return !FINAL.has(this.stale.code);
+    }
+  }
+
+  private async load(only: RowSelection | undefined): Promise<void> {
+    const opened = this.store.closed ? undefined : await this.source.load(this.store.project, only);
+    if (opened === undefined || this.store.closed) {
+      opened?.loaded.core.close();
+      throw new StoreError('closed', 'the store is closed');
+    }
+    this.stale = undefined;
+    this.store.replace(opened.loaded, opened.identity);
+  }
+
   private pause(): Promise<void> {
-    return new Promise((resolve) => this.timers.after(this.backoff.next(), resolve));
+    return new Promise((resolve) => {
+      const cancel = this.timers.after(this.backoff.next(), resolve);
+      this.endPause = () => {
+        cancel();
+        resolve();
+      };
+    });
   }
 }
 
-const FINAL = new Set(['unauthenticated', 'forbidden', 'not_found', 'foreign_client', 'invalid_link']);
+/** After `bad_request` and `too_large`, `select` can still load another selection. */
+const FINAL = new Set([
+  'unauthenticated',
+  'forbidden',
+  'not_found',
+  'foreign_client',
+  'invalid_link',
+  'bad_request',
+  'too_large',
+]);
 
 function statusError(error: Error, otherwise: string): NonNullable<Status['error']> {
   return { code: error instanceof StoreError ? error.code : otherwise, message: error.message };

@@ -1,20 +1,22 @@
 /**
- * What the user may write: everything as an editor; as a reader, the listed places, such as `wall`, `wall.status` or
- * `comment@author` (SPEC P6, P7). The server enforces these rights; the client checks them before sending.
+ * What the user may write (SPEC P6, P7). The server enforces the rules. The client checks them before sending, and lets
+ * the server decide what it cannot know, so it never refuses an edit that the server would accept.
  */
-import type { ValidationError, Key, Status, Value } from '../api.js';
-import { idOf } from '../core/net-changes.js';
-import type { Table } from '../contract/model.js';
-import { showLeaf } from '../contract/rows-to-trees.js';
-import type { Change, Row } from '../core/core-types.js';
+import type { Key, RuleCondition, RuleTest, ValidationError, WriteRule } from '../api.js';
+import { allEqual, quoted } from '../capture/quote-sql.js';
+import { keyText } from '../capture/wire.js';
+import type { Cell, Change, Row } from '../core/core-types.js';
 import { StoreError } from '../errors.js';
 import type { Place } from '../paths/place.js';
-import { readRow } from '../paths/read-tree.js';
+import { canEdit, type Identity } from '../sync/server-messages.js';
+import { passes } from './conditions.js';
 import type { LoadedProject } from './loaded.js';
 
-type Identity = Pick<Status, 'user' | 'role' | 'edits'>;
-/** The values of a property before and after a change. */
-type CellValues = (table: Table, key: Key, column: string) => Value[];
+/** The cells of a row, including its key. undefined: not known, so that every test of it passes. */
+type Cells = (column: string) => Cell | undefined;
+/** Whether a row of this table that the store does not have may pass a test nevertheless. */
+type MayExist = (table: string) => boolean;
+type Refusal = ValidationError & { code: 'forbidden' | 'outside_selection' };
 
 export class Rights {
   constructor(
@@ -24,98 +26,147 @@ export class Rights {
 
   /** Whether the user may write anything. */
   get any(): boolean {
-    return this.identity.role !== 'reader' || this.edits.length > 0;
+    return canEdit(this.identity);
+  }
+
+  /** Throws StoreError `forbidden` if the user may write nothing. */
+  mustAllowAny(): void {
+    if (this.any) return;
+    const { role } = this.identity;
+    throw new StoreError(
+      'forbidden',
+      role === 'reader' ? 'this requires the role editor; you are a reader' : `the role ${role} may only read`,
+    );
   }
 
   /** Whether the user may write at a place: add rows to a list, delete a row or change a property. */
   at(place: Place): boolean {
-    if (this.identity.role !== 'reader') return true;
-    const current: CellValues = (...cell) => this.current(...cell);
-    if (place.kind === 'list') return this.allows(place.table, place.parent, undefined, current);
-    return this.allows(
-      place.table,
-      place.key,
-      place.kind === 'leaf' ? place.node.column : place.node.prefix || undefined,
-      current,
+    if (this.identity.rules === undefined) return this.any;
+    const { name } = place.table;
+    if (place.kind === 'list') return this.allows(name, undefined, this.cells(name, place.parent, undefined));
+    const cells = this.cells(name, place.key, this.loaded.core.row(name, place.key) ?? {});
+    if (place.kind === 'row') return this.allows(name, undefined, cells);
+    return (place.kind === 'leaf' ? [place.node] : place.node.leaves).every(({ column, updates }) =>
+      updates === undefined
+        ? this.allows(name, column, cells)
+        : this.allows(updates.name, undefined, this.cells(updates.name, place.key, undefined)),
     );
   }
 
-  /** Throws StoreError `forbidden` with all forbidden places. `changes` has at most one change per row. */
+  /**
+   * Throws StoreError with all places that the user may not write: `forbidden`, or `outside_selection` if only the
+   * selection is at fault. `changes` were just applied, and have at most one change per row.
+   */
   check(changes: readonly Change[]): void {
-    if (this.identity.role !== 'reader') return;
-    const rows = new Map(changes.map((change) => [idOf(change), change]));
-    const valuesOf: CellValues = (table, key, column) =>
-      changedValues(rows.get(idOf(['u', table.name, key])), column) ?? this.current(table, key, column);
-    const errors = changes.flatMap((change) =>
-      columnsOf(change).flatMap((column): ValidationError[] => {
-        const [, name, key] = change;
-        const table = this.loaded.contract.tables.get(name);
-        if (table !== undefined && this.allows(table, key, column, valuesOf)) return [];
-        const place = column === undefined ? {} : { pointer: `/${column.replaceAll('.', '/')}` };
-        return [
-          { message: this.message(column === undefined ? name : `${name}.${column}`), table: name, key, ...place },
-        ];
-      }),
+    if (this.identity.rules === undefined) return;
+    const changedTables = new Set(changes.map(([, table]) => table));
+    const refusals = changes.flatMap((change) => this.refusals(change, changedTables));
+    const first = refusals.find(({ code }) => code === 'forbidden') ?? refusals[0];
+    if (first === undefined) return;
+    const errors = refusals.filter(({ code }) => code === first.code).map(({ code: _code, ...error }) => error);
+    throw new StoreError(first.code, first.message, errors);
+  }
+
+  private refusals([op, table, key, now, old]: Change, changedTables: ReadonlySet<string>): Refusal[] {
+    // The errors of an update name its properties, so that forms can show them at their fields.
+    const refuse = (message: string, code: Refusal['code'] = 'forbidden'): Refusal[] =>
+      op === 'u'
+        ? Object.keys(now).map((column) => ({ code, message, table, key, pointer: pointerTo(column) }))
+        : [{ code, message, table, key }];
+    const role = `the role ${this.identity.role}`;
+    const rule = this.rule(table);
+    if (op === 'u') {
+      const fixed = Object.keys(now).filter((column) => !mayChange(rule, column));
+      if (fixed.length > 0)
+        return fixed.map((column) => ({
+          code: 'forbidden',
+          message: `${role} may not change ${table}.${column}`,
+          table,
+          key,
+          pointer: pointerTo(column),
+        }));
+    } else if (!mayChange(rule, undefined))
+      return refuse(`${role} may not ${op === 'i' ? 'insert into' : 'delete from'} ${table}`);
+    const { read, write, selected } = rule!;
+    if ([read, write, selected].every(isAlways)) return [];
+
+    const name = `${table} ${keyText(key)}`;
+    const current = (op === 'u' ? this.loaded.core.row(table, key) : now) ?? {};
+    // The store had the row, so it was readable and selected. The edit may have removed the rows that it referred to.
+    const mayHaveExisted: MayExist = (target) => this.hasSelection || changedTables.has(target);
+    if (op !== 'i' && !this.meets(write, this.cells(table, key, { ...current, ...old }), mayHaveExisted))
+      return refuse(`${role} may not write ${name}`);
+    if (op === 'd') return [];
+    const after = this.cells(table, key, current);
+    if (!this.isWritable(rule!, after)) return refuse(`${role} may not write ${name} with these values`);
+    if (this.meets(selected, after, () => false)) return [];
+    return refuse(`${name} would be outside the selection; select its new place too`, 'outside_selection');
+  }
+
+  /** `column`: undefined for inserting or deleting the row. */
+  private allows(table: string, column: string | undefined, cells: Cells): boolean {
+    const rule = this.rule(table);
+    return mayChange(rule, column) && this.isWritable(rule!, cells) && this.meets(rule!.selected, cells, () => false);
+  }
+
+  /** The role may be able to read rows that the selection leaves out. */
+  private isWritable({ read, write }: WriteRule, cells: Cells): boolean {
+    const mayExist = (): boolean => this.hasSelection;
+    return this.meets(read, cells, mayExist) && this.meets(write, cells, mayExist);
+  }
+
+  private meets(condition: RuleCondition, cells: Cells, mayExist: MayExist): boolean {
+    return condition.some((clause) => clause.every((test) => this.passes(test, cells, mayExist)));
+  }
+
+  private passes(test: RuleTest, cells: Cells, mayExist: MayExist): boolean {
+    if ('column' in test) {
+      const cell = cells(test.column);
+      return cell === undefined || passes(test, cell);
+    }
+    const values = test.columns.map(cells);
+    if (values.includes(null)) return false;
+    const target = this.loaded.core.tables.get(test.table);
+    if (values.includes(undefined) || !target || !test.target.every((column) => target.types.has(column))) return true;
+    const key = this.loaded.db.get(
+      `SELECT ${target.key.map(quoted).join(',')} FROM main.${quoted(target.name)} WHERE ${allEqual(test.target)}`,
+      values as Cell[],
     );
-    if (errors.length > 0) throw new StoreError('forbidden', errors[0]!.message, errors);
+    if (key === undefined) return mayExist(target.name);
+    // A row that the store has is readable and selected. Only the parent of a nested row must be writable.
+    const rule = test.writable ? this.rule(target.name) : undefined;
+    if (rule === undefined) return true;
+    return this.meets(rule.write, this.cells(target.name, key, this.loaded.core.row(target.name, key)), mayExist);
   }
 
-  private allows(table: Table, key: Key, column: string | undefined, valuesOf: CellValues): boolean {
-    const place = column === undefined ? table.name : `${table.name}.${column}`;
-    return this.edits.some((edit) => {
-      const [path = '', owner] = edit.split('@');
-      if (!isWithin(place, path)) return false;
-      const owned = owner === undefined ? undefined : this.ownedBy(path);
-      return owned === undefined || this.isOwner(owned, key.slice(0, owned.key.length), owner!, valuesOf);
-    });
+  /** `key` may be only the beginning of a key. Rules can be ahead of the contract here, and name unknown columns. */
+  private cells(name: string, key: Key, row: Row | undefined): Cells {
+    const table = this.loaded.core.tables.get(name)!;
+    return (column) => {
+      if (table.key.includes(column)) return key[table.key.indexOf(column)];
+      if (row === undefined || !table.types.has(column)) return undefined;
+      return Object.hasOwn(row, column) ? row[column] : null;
+    };
   }
 
-  private message(place: string): string {
-    const owned = this.edits.find((edit) => isWithin(place, edit.split('@')[0]!));
-    return owned === undefined
-      ? `you may not write ${place} here`
-      : `in ${place} you may write only where ${owned.split('@')[1]} is ${this.identity.user}`;
+  private rule(table: string): WriteRule | undefined {
+    const { rules = {} } = this.identity;
+    return Object.hasOwn(rules, table) ? rules[table] : undefined;
   }
 
-  private get edits(): readonly string[] {
-    return this.identity.edits ?? [];
-  }
-
-  /** Whether the owner property has the user's name both before and after the change. */
-  private isOwner(table: Table, key: Key, owner: string, valuesOf: CellValues): boolean {
-    const node = table.root.properties.get(owner);
-    if (node?.kind !== 'leaf' || node.form !== 'plain') return false;
-    if (key.length < table.key.length) return true; // it can still be set when the row is inserted
-    const at = table.key.indexOf(owner);
-    return at >= 0
-      ? key[at] === this.identity.user
-      : valuesOf(table, key, owner).every((cell) => showLeaf(node, cell) === this.identity.user);
-  }
-
-  /** The table that a path belongs to. */
-  private ownedBy(path: string): Table | undefined {
-    const names = [...this.loaded.contract.tables.keys()].filter((name) => isWithin(path, name));
-    return this.loaded.contract.tables.get(names.sort((one, other) => other.length - one.length)[0] ?? '');
-  }
-
-  private current(table: Table, key: Key, column: string): Value[] {
-    const row = readRow(this.loaded.db, table, key);
-    return [row?.[table.columns.indexOf(column)] ?? null];
+  private get hasSelection(): boolean {
+    return this.loaded.scope.only !== undefined;
   }
 }
 
-/** undefined if the change does not contain the column. */
-function changedValues(change: Change | undefined, column: string): Value[] | undefined {
-  if (change === undefined || (change[0] === 'u' && !(column in change[3]))) return undefined;
-  const states: (Row | null | undefined)[] = [change[3], change[4]];
-  return states.flatMap((cells) => (cells == null ? [] : [(cells[column] ?? null) as Value]));
+function mayChange(rule: WriteRule | undefined, column: string | undefined): boolean {
+  return rule !== undefined && (rule.change === null || (column !== undefined && rule.change.includes(column)));
 }
 
-/** undefined stands for the whole row. */
-function columnsOf(change: Change): (string | undefined)[] {
-  return change[0] === 'u' ? Object.keys(change[3]) : [undefined];
+function pointerTo(column: string): string {
+  return `/${column.replaceAll('.', '/')}`;
 }
 
-function isWithin(place: string, path: string): boolean {
-  return place === path || place.startsWith(`${path}.`);
+function isAlways(condition: RuleCondition): boolean {
+  return condition.some((clause) => clause.length === 0);
 }

@@ -1,4 +1,5 @@
 /** Where the rows of a store come from. The changefeed then keeps them up to date. */
+import type { RowSelection } from '../api.js';
 import type { Clients, ServerCommit } from '../core/core-types.js';
 import type { Identity } from '../sync/server-messages.js';
 import type { LoadedProject } from './loaded.js';
@@ -10,17 +11,20 @@ export interface OpenedProject {
 }
 
 /**
- * `WholeFile` downloads all rows, `Device` also keeps them on the device, and `RowsOnDemand` holds only those that were
+ * `WholeFile` downloads all rows of the user's scope, `Device` also keeps them on the device, and `RowsOnDemand` holds only those that were
  * asked for.
  */
 export interface RowSource {
-  /** Loads the current rows from the server. The store calls it again whenever its rows no longer match the server's. */
-  load(project: string): Promise<OpenedProject>;
+  /**
+   * Loads the current rows from the server. The store calls it again for another selection, and whenever its rows no
+   * longer match the server's.
+   */
+  load(project: string, only?: RowSelection): Promise<OpenedProject>;
   /**
    * Removes the changes of rows that the store does not hold. `own`: the clients of this user. If it throws, the rows are
    * loaded again. Default: the store holds all rows.
    */
-  select?(commits: ServerCommit[], own: Clients): ServerCommit[];
+  filter?(commits: ServerCommit[], own: Clients): ServerCommit[];
   /** Whether the rows and edits may be used with a connection of this user. Default: true. */
   accepts?(identity: Identity): boolean;
   /** Called after connecting, and whenever the user's rights change. */

@@ -6,6 +6,7 @@ import type {
   Draft,
   DraftOptions,
   Outcome,
+  RowSelection,
   Sender,
   Sent,
   Status,
@@ -26,7 +27,7 @@ import { withPaths } from '../paths/error-paths.js';
 import { changedPaths } from '../paths/build-paths.js';
 import type { DescribeChange } from '../reactive/reactive.js';
 import { Subscriptions, type PathCallback, type QueryCallback, type RowsCallback } from '../reactive/subscriptions.js';
-import { ServerConnection, type ConnectionListener } from '../sync/connection.js';
+import { ServerConnection, type ConnectionListener, type FeedPosition } from '../sync/connection.js';
 import type { Http } from '../sync/http.js';
 import type { Accepted, Answer, Identity } from '../sync/server-messages.js';
 import type { Outbox, StoredPush } from '../sync/outbox.js';
@@ -116,8 +117,15 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
   }
 
   get status(): Status {
-    const { core, engine } = this.loaded;
-    return { ...this.reported, version: core.version, pending: this.outbox.size, client: this.outbox.client, engine };
+    const { core, engine, scope } = this.loaded;
+    return {
+      ...this.reported,
+      ...(scope.only && { only: scope.only }),
+      version: core.version,
+      pending: this.outbox.size,
+      client: this.outbox.client,
+      engine,
+    };
   }
 
   get contract(): { hash: string; document: Record<string, unknown> } {
@@ -170,6 +178,11 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
     if (path === undefined) return this.rights.any;
     const place = this.loaded.find(path);
     return place !== undefined && this.rights.at(place);
+  }
+
+  async select(only?: RowSelection): Promise<void> {
+    this.writing.mustNotBeWriting();
+    return this.reloading.select(only);
   }
 
   call(name: string, args: Record<string, unknown>): Sent {
@@ -326,10 +339,10 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
 
   // Called by the connection.
 
-  position(): { cursor: number; digest: string; epoch: string; contract: string } {
-    const { core, contract } = this.loaded;
+  position(): FeedPosition {
+    const { core, contract, scope } = this.loaded;
     const { version: cursor, digest, epoch } = core.position;
-    return { cursor, digest, epoch, contract: contract.hash };
+    return { cursor, digest, epoch, contract: contract.hash, only: scope.only, loaded: scope.signature };
   }
 
   accepts(identity: Identity): boolean {
@@ -337,20 +350,25 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
   }
 
   welcome(identity: Identity): void {
-    this.reported = { ...this.reported, ...identity };
+    this.setIdentity(identity);
     this.onStatus.emit(this.status);
     this.presence.welcome();
     this.source.keepIdentity?.(identity);
   }
 
-  commits(commits: ServerCommit[], digest: string, text: string): void {
+  private setIdentity(identity: Identity): void {
+    const { rules: _rules, scope: _scope, hides: _hides, readable: _readable, ...kept } = this.reported;
+    this.reported = { ...kept, ...identity };
+  }
+
+  commits(commits: ServerCommit[], digest: string, text: string, to?: number): void {
     const { own } = this.outbox;
-    const rebased = this.loaded.core.receive(this.source.select?.(commits, own) ?? commits, [], own);
+    const rebased = this.loaded.core.receive(this.source.filter?.(commits, own) ?? commits, [], own, to);
     this.loaded.core.position.digest = digest;
-    this.applied.emit(commits);
+    if (commits.length > 0) this.applied.emit(commits);
     for (const { id, v, skipped = [] } of commits.filter((commit) => isOf(commit, own)))
       this.accept({ kind: 'committed', id: id!, version: v, skipped });
-    this.rebased(rebased, aboutBatch(commits, own));
+    this.rebased(rebased, commits.length > 0 ? aboutBatch(commits, own) : () => ({ origin: 'rebase' }));
     this.runDue();
     this.onStatus.emit(this.status);
     this.source.keepCommits?.(text);
@@ -411,14 +429,20 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
   }
 
   reload(reason: Error): void {
-    void this.reloading.run(reason);
+    this.reloading.reset(reason);
+  }
+
+  async currentSelection(): Promise<RowSelection | undefined> {
+    return this.loaded.scope.only;
   }
 
   /**
    * Replaces the loaded project after a reload. Pending mutations and drafts are moved to it, and subscribers are told
    * about all differences.
    */
-  replace(fresh: LoadedProject): void {
+  replace(fresh: LoadedProject, identity?: Identity): void {
+    // The connection decides whether another user may continue.
+    if (identity?.user !== undefined && identity.user === this.reported.user) this.setIdentity(identity);
     const before = this.loaded;
     fresh.adopt(before);
     this.loaded = fresh;

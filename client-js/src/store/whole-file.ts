@@ -1,5 +1,5 @@
-/** The default source of rows: the project's whole database file. */
-import type { OpenOptions } from '../api.js';
+/** The default source of rows: the database file with the user's whole scope. */
+import type { OpenOptions, RowSelection } from '../api.js';
 import { defined } from '../defined.js';
 import { sqliteWasm } from '../engine/sqlite-wasm.js';
 import type { Engine } from '../engine/types.js';
@@ -17,17 +17,17 @@ export class WholeFile implements RowSource {
     readonly engine: () => Promise<Engine>,
   ) {}
 
-  async load(project: string, downloaded?: ProjectFile): Promise<OpenedProject> {
-    return this.open(await this.download(project, downloaded));
+  async load(project: string, only?: RowSelection, downloaded?: ProjectFile): Promise<OpenedProject> {
+    return this.open(await this.download(project, only, downloaded));
   }
 
-  /** `downloaded` saves the request if it is a file of this project. */
-  async download(project: string, downloaded?: ProjectFile): Promise<ProjectFile> {
-    return downloaded?.project === project ? downloaded : this.http.file(project);
+  /** `downloaded` saves the request if it is a file of this project, and there is no selection. */
+  async download(project: string, only?: RowSelection, downloaded?: ProjectFile): Promise<ProjectFile> {
+    return downloaded?.project === project && only === undefined ? downloaded : this.http.file(project, only);
   }
 
-  async open({ project, bytes, identity }: ProjectFile): Promise<OpenedProject> {
-    return { loaded: LoadedProject.load(await this.engine(), bytes, project), identity };
+  async open({ project, bytes, identity, scope }: ProjectFile): Promise<OpenedProject> {
+    return { loaded: LoadedProject.load(await this.engine(), bytes, project, scope), identity };
   }
 }
 

@@ -72,7 +72,7 @@ export class WritePath {
     const { origin, options } = request;
     const isDraft = origin === 'draft';
     this.mustBeWritable(options);
-    const { core, contract } = this.host.loaded;
+    const { core, contract, scope } = this.host.loaded;
 
     // 1. Apply the edit in a savepoint. Validate and encode it there, so that an error still rolls it back.
     let body: string | undefined;
@@ -80,7 +80,7 @@ export class WritePath {
       const arranged = isDraft ? changes : (request.arrange?.(changes) ?? changes);
       this.validate({ changes: arranged, touched });
       if (arranged.length > 0 || options.expect?.length)
-        body = textOf(pushBody(contract.stamp, arranged, core.tables, options));
+        body = textOf(pushBody(contract.stamp, arranged, core.tables, options, scope.only));
     };
     const edited = this.guarded(() =>
       isDraft
@@ -147,7 +147,7 @@ export class WritePath {
 
   mustBeWritable(options: WriteOptions = {}): void {
     this.mustNotBeWriting();
-    if (!this.host.rights.any) throw new StoreError('forbidden', 'this requires the role editor; you are a reader');
+    this.host.rights.mustAllowAny();
     validateOptions(options);
   }
 

@@ -4,7 +4,7 @@
  * It does not interpret rows. Messages go to the listener. If it throws, or a message contradicts earlier ones, the
  * local rows do not match the server's, and `reload` is called.
  */
-import type { Connection, Sender, Status, Tree } from '../api.js';
+import type { Connection, RowSelection, Sender, Status, Tree } from '../api.js';
 import type { ServerCommit } from '../core/core-types.js';
 import { StoreError, report } from '../errors.js';
 import { NamedTimers } from './named-timers.js';
@@ -13,8 +13,10 @@ import { IncomingFeed } from './feed.js';
 import { INVALID_LINK, isLink } from './link-token.js';
 import type { Http } from './http.js';
 import {
+  canEdit,
   readMessage,
   type Answer,
+  type CommitBatch,
   type FromServer,
   type Limits,
   type Welcome,
@@ -26,15 +28,29 @@ import { PushSender } from './push-sender.js';
 import { expiryOf } from './token.js';
 import type { Transport } from './transport.js';
 
+/** What `hello` says about the rows that the store has. */
+export interface FeedPosition {
+  cursor: number;
+  digest: string;
+  epoch: string;
+  contract: string;
+  only?: RowSelection | undefined;
+  /** `FileScope.signature`. */
+  loaded?: string | undefined;
+}
+
 export interface ConnectionListener {
   /** The position at which the changefeed should continue. */
-  position(): { cursor: number; digest: string; epoch: string; contract: string };
+  position(): FeedPosition;
   /** Whether the local rows and edits may be used by this user. */
   accepts(identity: Identity): boolean;
   /** The authenticated user and their rights, after connecting and whenever they change. */
   welcome(identity: Identity): void;
-  /** `digest`: digest of the server's log after these commits. `text`: the message that contained them. */
-  commits(commits: ServerCommit[], digest: string, text: string): void;
+  /**
+   * `digest`: digest of the server's log after these commits. `text`: the message that contained them. `to`: only in the
+   * feed of a scope, the version that is reached, also without any commits.
+   */
+  commits(commits: ServerCommit[], digest: string, text: string, to?: number): void;
   /** An answer outside the changefeed. It may be for a commit that the feed has passed or cannot deliver. */
   answered(answer: Answer): void;
   peersChanged(peers: Record<string, Tree>, users: Record<string, Sender>): void;
@@ -189,10 +205,10 @@ export class ServerConnection {
       case 'rights':
         return this.listener.welcome(message.identity);
       case 'commits':
-        return this.commits(this.incoming!.commits(message.commits), message.digest, text);
+        return this.commits(this.incoming!.commits(message), text);
       case 'part': {
         const assembled = this.incoming!.part(message);
-        return assembled && this.commits(assembled.commits, message.digest, assembled.text);
+        return assembled && this.commits(assembled.batch, assembled.text);
       }
       case 'accepted':
         return this.sender.answered(message.answer);
@@ -223,7 +239,7 @@ export class ServerConnection {
         'reset',
         `the server is at version ${welcome.version}, behind the ${cursor} that it sent before`,
       );
-    const { user, role, edits = [] } = welcome.identity;
+    const { user } = welcome.identity;
     if ((this.editor ?? user) !== user || !this.listener.accepts(welcome.identity)) {
       // Otherwise, the unsent edits of one user would be sent in the name of another one.
       this.goodbye = {
@@ -234,7 +250,7 @@ export class ServerConnection {
       };
       return this.lost();
     }
-    if (role !== 'reader' || edits.length > 0) this.editor = user;
+    if (canEdit(welcome.identity)) this.editor = user;
     this.sender.limits = welcome.limits;
     this.welcomed = true;
     this.tokenWasRejected = false;
@@ -244,9 +260,9 @@ export class ServerConnection {
     this.sender.progressed();
   }
 
-  private commits(commits: ServerCommit[], digest: string, text: string): void {
-    if (commits.length === 0) return;
-    this.listener.commits(commits, digest, text);
+  private commits({ commits, digest, span }: CommitBatch, text: string): void {
+    if (commits.length === 0 && span?.from === span?.to) return;
+    this.listener.commits(commits, digest, text, span?.to);
     this.sender.progressed();
   }
 

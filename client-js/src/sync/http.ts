@@ -1,13 +1,15 @@
 /**
  * HTTP requests: find or create the project, load its file, and send mutations that are too large for the websocket.
  */
-import type { OpenOptions } from '../api.js';
+import type { OpenOptions, RowSelection } from '../api.js';
 import { skippedOf } from '../capture/wire.js';
+import { defined } from '../defined.js';
 import { StoreError } from '../errors.js';
 import { explainForLink } from './link-token.js';
 import { readIdentity, readRejection, type Accepted, type Identity } from './server-messages.js';
 import type { Fetch, Platform } from './platform.js';
 import { Servers } from './servers.js';
+import { textOf } from './text.js';
 import { tokenOf } from './token.js';
 
 export type Token = () => Promise<string | undefined>;
@@ -20,11 +22,20 @@ const FAILOVER_TIMEOUT_MS = 10_000;
 /** The workspace of names and requests that do not give one. */
 export const DEFAULT_WORKSPACE = 'default';
 
-/** A project's whole database, and the user who has downloaded it. */
+/** Which part of a project a file holds. Plain JSON, so that it can be stored with the file. */
+export interface FileScope {
+  /** The selection with which it was requested. */
+  only?: RowSelection | undefined;
+  /** The header `Sharelite-Loaded`, which `hello` repeats. Missing if the file is the whole project. */
+  signature?: string | undefined;
+}
+
+/** A project's database, and the user who has downloaded it. */
 export interface ProjectFile {
   project: string;
   bytes: Uint8Array<ArrayBuffer>;
   identity: Identity;
+  scope: FileScope;
 }
 
 export class Http {
@@ -63,13 +74,21 @@ export class Http {
     return (await this.json<{ contract: string }>('GET', `/projects/${encodeURIComponent(project)}/tables`)).contract;
   }
 
-  /** Loads the whole database. The file contains its version; the header only repeats it. */
-  async file(project: string): Promise<ProjectFile> {
-    return this.request('GET', `/projects/${encodeURIComponent(project)}/db`, async (response) => {
-      const rights = JSON.parse(response.headers.get('sharelite-rights') ?? '{}') as Json;
-      const bytes = new Uint8Array(await response.arrayBuffer());
-      return { project, bytes, identity: readIdentity(rights) };
-    });
+  /** Loads the database with the user's scope. The file contains its version; the header only repeats it. */
+  async file(project: string, selection?: RowSelection): Promise<ProjectFile> {
+    const text = selection === undefined ? undefined : textOf(selection);
+    // A copy, because the application may change its object.
+    const only = text === undefined ? undefined : (JSON.parse(text) as RowSelection);
+    return this.request(
+      'GET',
+      withQuery(`/projects/${encodeURIComponent(project)}/db`, { only: text }),
+      async (response) => {
+        const rights = JSON.parse(response.headers.get('sharelite-rights') ?? '{}') as Json;
+        const bytes = new Uint8Array(await response.arrayBuffer());
+        const scope = defined({ only, signature: response.headers.get('sharelite-loaded') ?? undefined });
+        return { project, bytes, identity: readIdentity(rights), scope };
+      },
+    );
   }
 
   /**

@@ -5,6 +5,7 @@
 import type { ValidationError, MutationId, Outcome, Rejection, Sender, Status, Tree } from '../api.js';
 import { decodeCommit, isMutationId, isObject, skippedOf, WireError } from '../capture/wire.js';
 import type { Key, ServerCommit } from '../core/core-types.js';
+import { defined } from '../defined.js';
 
 type Json = Record<string, unknown>;
 
@@ -18,7 +19,24 @@ export interface Welcome {
 }
 
 /** The authenticated user and their rights. */
-export type Identity = Pick<Status, 'user' | 'name' | 'role' | 'edits'>;
+export type Identity = Pick<Status, 'user' | 'name' | 'role' | 'rules' | 'scope' | 'hides' | 'readable'>;
+
+/** Without rules, the built-in role decides. The header of a file omits long rules; then the server decides. */
+export function canEdit({ role, rules }: Identity): boolean {
+  return rules === undefined ? role !== 'reader' : Object.keys(rules).length > 0;
+}
+
+/** Commits in order, and the digest of the server's log after them. */
+export interface CommitBatch {
+  commits: ServerCommit[];
+  digest: string;
+  /** Only in the feed of a scope, which leaves out commits: the client's version before and after the batch. */
+  span?: Span | undefined;
+}
+export interface Span {
+  from: number;
+  to: number;
+}
 
 /** The server's limits that the client must respect, in bytes and counts. */
 export interface Limits {
@@ -37,6 +55,7 @@ export interface Part {
   of: number;
   data: string;
   digest: string;
+  span?: Span | undefined;
 }
 
 /** A mutation was committed or changed nothing. `skipped`: its missing rows, by the table names at `version`. */
@@ -54,7 +73,7 @@ export type FromServer =
   | Welcome
   | { type: 'rights'; identity: Identity }
   | Part
-  | { type: 'commits'; commits: ServerCommit[]; digest: string }
+  | ({ type: 'commits' } & CommitBatch)
   | { type: 'rejected'; id: MutationId; version: number; rejection: Rejection; retryAfter: number }
   | { type: 'accepted'; answer: Accepted }
   | { type: 'reset'; reason: string }
@@ -77,7 +96,7 @@ export function readMessage(data: unknown): FromServer {
 }
 
 /** Reads a message with commits of any length. */
-export function readCommits(text: string): { commits: ServerCommit[]; digest: string } {
+export function readCommits(text: string): CommitBatch {
   return commitsOf(parseObject(text));
 }
 
@@ -134,11 +153,16 @@ function accepted(kind: Accepted['kind'], json: Json): FromServer {
   return { type: 'accepted', answer: { kind, id: mutationId(json), version: integer(json, 'version'), skipped } };
 }
 
-function commitsOf(json: Json): { commits: ServerCommit[]; digest: string } {
+function commitsOf(json: Json): CommitBatch {
   return {
     digest: text(json, 'digest'),
     commits: field<unknown[]>(json, 'commits', Array.isArray, 'a list').map(decodeCommit),
+    span: spanOf(json),
   };
+}
+
+function spanOf(json: Json): Span | undefined {
+  return json.to === undefined ? undefined : { from: integer(json, 'from'), to: integer(json, 'to') };
 }
 
 function part(json: Json): Part {
@@ -149,6 +173,7 @@ function part(json: Json): Part {
     of: integer(json, 'of'),
     data: text(json, 'data'),
     digest: text(json, 'digest'),
+    span: spanOf(json),
   };
   if (read.part < 1 || read.part > read.of) throw new WireError(`there is no part ${read.part} of ${read.of}`);
   return read;
@@ -166,8 +191,11 @@ export function readIdentity(json: Json): Identity {
   return {
     ...(typeof json.user === 'string' ? { user: json.user } : {}),
     ...(typeof json.name === 'string' ? { name: json.name } : {}),
-    ...(Array.isArray(json.edits) ? { edits: json.edits.map(String) } : {}),
-    ...(ROLES.has(json.role) ? { role: json.role as NonNullable<Status['role']> } : {}),
+    ...(typeof json.role === 'string' ? { role: json.role } : {}),
+    ...(isObject(json.rules) ? { rules: json.rules as NonNullable<Status['rules']> } : {}),
+    ...(typeof json.scope === 'string' ? { scope: json.scope } : {}),
+    ...(json.hides === true ? { hides: true } : {}),
+    ...(typeof json.readable === 'string' ? { readable: json.readable } : {}),
   };
 }
 
@@ -175,10 +203,15 @@ function senders(json: unknown): Record<string, Sender> {
   return Object.fromEntries(Object.entries(isObject(json) ? json : {}).map(([client, by]) => [client, sender(by)]));
 }
 
-/** Without a valid role, the sender counts as a reader. */
-export function sender(json: unknown): Sender {
-  const identity = { role: 'reader' as const, ...(isObject(json) ? readIdentity(json) : {}) };
-  return { ...identity, canEdit: identity.role !== 'reader' || (identity.edits ?? []).length > 0 };
+function sender(json: unknown): Sender {
+  const by = isObject(json) ? json : {};
+  return { ...senderOf(readIdentity(by)), canEdit: by.can_edit === true };
+}
+
+/** A user as other clients see them. Without a role, they count as a reader. */
+export function senderOf(identity: Identity): Sender {
+  const { user, name, role = 'reader' } = identity;
+  return { ...defined({ user, name }), role, canEdit: canEdit({ ...identity, role }) };
 }
 
 function limits(json: unknown): Limits {
@@ -187,8 +220,6 @@ function limits(json: unknown): Limits {
     : [];
   return { ...DEFAULT_LIMITS, ...Object.fromEntries(announced) };
 }
-
-const ROLES = new Set<unknown>(['reader', 'editor', 'owner']);
 
 function parseObject(data: string): Json {
   let json: unknown;

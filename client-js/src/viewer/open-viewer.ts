@@ -110,7 +110,7 @@ async function join(
   const { device, engine, token, wasmUrl } = options;
   const url = new Servers(options.url).base;
   const rights = await new ServerSource(url, project, platform.fetch, tokenOf(token, platform.timers)).rights();
-  const downloaded = { project, bytes: await file(), identity: readIdentity(JSON.parse(rights)) };
+  const downloaded = { project, bytes: await file(), identity: readIdentity(JSON.parse(rights)), scope: {} };
   const { openStoreOn } = await import('../store/open-store.js');
   const storeOptions: OpenOptions = {
     // The copy on the device is found by the name or id with which the application opens the project.

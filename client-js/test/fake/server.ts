@@ -159,7 +159,7 @@ export class FakeServer {
     if (message.type === 'signal')
       for (const other of this.peers)
         if (other !== peer && other.live)
-          this.tell(other, { ...message, from: peer.client, by: { user: 'ben', role: 'editor' } });
+          this.tell(other, { ...message, from: peer.client, by: { user: 'ben', role: 'editor', can_edit: true } });
     if (message.type !== 'push') return;
     this.pushes.push(message);
     const answer = this.process(message);

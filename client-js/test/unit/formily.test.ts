@@ -135,7 +135,7 @@ describe('a formily form', () => {
     server.broadcast({
       type: 'presence',
       peers: { [ANNA]: { field: 'annotation/a1/x' } },
-      users: { [ANNA]: { user: 'anna', role: 'editor' } },
+      users: { [ANNA]: { user: 'anna', role: 'editor', can_edit: true } },
     });
     await waitForIdle();
     expect(field.data).toMatchObject({ conflict: { theirs: 7, mine: 5 }, editors: [{ user: 'anna' }] });

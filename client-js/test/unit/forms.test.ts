@@ -137,7 +137,7 @@ describe('a bound field', () => {
     server.broadcast({
       type: 'presence',
       peers: { [ANNA]: { field: 'annotation/a1/text/font/size' } },
-      users: { [ANNA]: { role: 'editor' } },
+      users: { [ANNA]: { role: 'editor', can_edit: true } },
     });
     await waitForIdle();
     const path = 'annotation/a1/text/font/size';
@@ -231,7 +231,7 @@ describe('a bound field', () => {
     server.broadcast({
       type: 'presence',
       peers: { [ANNA]: { field: 'annotation/a1/x' } },
-      users: { [ANNA]: { user: 'anna', role: 'editor' } },
+      users: { [ANNA]: { user: 'anna', role: 'editor', can_edit: true } },
     });
     await waitForIdle();
     expect(field.get().editors).toEqual([{ client: ANNA, user: 'anna' }]);

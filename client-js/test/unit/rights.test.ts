@@ -1,9 +1,6 @@
-/** Partial edit rights, with the test vectors of the server (tests/http/test_edit_rights.py). */
-import { readFileSync } from 'node:fs';
+/** The rules of a role in a store: `canWrite`, drafts and forms. */
 import { describe, expect, it } from 'vitest';
-import type { Store, Transaction, Value } from '../../src/api.js';
-import { quoted } from '../../src/capture/quote-sql.js';
-import type { Operation } from '../../src/core/core-types.js';
+import type { RuleCondition, Store, WriteRule } from '../../src/api.js';
 import { bindForm } from '../../src/formily/index.js';
 import { bindField } from '../../src/forms/bind-field.js';
 import { openStoreOn } from '../../src/store/open-store.js';
@@ -11,64 +8,45 @@ import { ENGINES } from '../engines.js';
 import { FakeServer } from '../fake/server.js';
 import { waitForIdle, connectStore } from '../fake/store.js';
 
-type RowChange = ['i' | 'u' | 'd', string, string[], Record<string, Value>?];
-interface Case {
-  user: string;
-  changes: RowChange[];
-  outside: [table: string, pointer: string | null] | null;
-}
-interface Vectors {
-  contract: object;
-  rows: Operation[];
-  edits: Record<string, string[]>;
-  cases: Case[];
-}
+const TEXT = { type: 'string' };
+const list = (properties: object, required = ['id']) => ({
+  type: 'array',
+  items: { type: 'object', required, properties },
+});
+const CONTRACT = {
+  type: 'object',
+  properties: {
+    wall: list({ id: TEXT, height: { type: 'number' }, finish: { type: 'object', properties: { color: TEXT } } }),
+    comment: list({ id: TEXT, author: TEXT, text: TEXT, marks: list({ x: { type: 'number' } }, []) }),
+    seat: { ...list({ user: TEXT }, ['user']), 'x-sql': { key: 'user' } },
+  },
+};
 
-const VECTORS = JSON.parse(
-  readFileSync(new URL('../../../tests/vectors/edits.json', import.meta.url), 'utf8'),
-) as Vectors;
-const KEYS: Record<string, string[]> = { 'comment.marks': ['_parent.id', '_id'], seat: ['user'] };
-
-/** Writes through SQL, so that the store adds nothing of its own. */
-function write(t: Transaction, [op, table, key, cells = {}]: RowChange): void {
-  const keys = KEYS[table] ?? ['id'];
-  const names = op === 'i' ? [...keys, ...Object.keys(cells)] : Object.keys(cells);
-  const where = `WHERE ${keys.map((column) => `${quoted(column)}=?`).join(' AND ')}`;
-  if (op === 'i')
-    t.sql(`INSERT INTO ${quoted(table)}(${names.map(quoted).join()}) VALUES(${names.map(() => '?').join()})`, [
-      ...key,
-      ...Object.values(cells),
-    ]);
-  else if (op === 'd') t.sql(`DELETE FROM ${quoted(table)} ${where}`, key);
-  else
-    t.sql(`UPDATE ${quoted(table)} SET ${names.map((column) => `${quoted(column)}=?`).join()} ${where}`, [
-      ...Object.values(cells),
-      ...key,
-    ]);
+function rule(write: RuleCondition = [[]], change: string[] | null = null): WriteRule {
+  return { read: [[]], selected: [[]], write, change };
 }
 
-describe.each(ENGINES)('edit rights of a reader on $name', (engine) => {
+const RULES = {
+  wall: rule([[]], ['finish.color']),
+  comment: rule([[{ column: 'author', in: ['eva'] }]]),
+  'comment.marks': rule([[{ columns: ['_parent.id'], table: 'comment', target: ['id'], writable: true }]]),
+  seat: rule([[{ column: 'user', in: ['eva'] }]]),
+};
+
+describe.each(ENGINES)('the rights of a role on $name', (engine) => {
   async function storeOf(
     user: string,
-    welcome: object = { role: 'reader', edits: VECTORS.edits[user] ?? [] },
+    welcome: object = user === 'eva' ? { role: 'painter', rules: RULES } : { role: 'reader' },
   ): Promise<{ server: FakeServer; store: Store }> {
-    const server = new FakeServer(engine, VECTORS.contract);
-    server.commit(VECTORS.rows);
+    const server = new FakeServer(engine, CONTRACT);
+    server.commit([
+      ['i', 'wall', ['w'], { height: 3 }],
+      ['i', 'comment', ['e'], { author: 'eva', text: 'mine' }],
+      ['i', 'comment', ['k'], { author: 'kim', text: 'hers' }],
+    ]);
     server.welcomeOverrides = { user, ...welcome };
     return { server, store: await connectStore(server) };
   }
-
-  it.each(VECTORS.cases.map((one) => ({ ...one, name: `${one.user} ${JSON.stringify(one.changes)}` })))(
-    '$name (P6, P7)',
-    async ({ user, changes, outside }) => {
-      const { server, store } = await storeOf(user);
-      const writeAll = (): unknown => store.transact((t) => changes.forEach((change) => write(t, change)));
-      const sent = outside === null;
-      if (sent) writeAll();
-      else expect(writeAll).toThrow(expect.objectContaining({ code: 'forbidden' }));
-      expect(server.pushes.length).toBe(sent ? 1 : 0);
-    },
-  );
 
   it('are reported for each path, and forms show them (S4, G4)', async () => {
     const { store } = await storeOf('eva');
@@ -86,7 +64,7 @@ describe.each(ENGINES)('edit rights of a reader on $name', (engine) => {
       writable.map(() => true),
       readOnly.map(() => false),
     ]);
-    expect([store.canWrite(), store.status.edits]).toEqual([true, VECTORS.edits.eva]);
+    expect([store.canWrite(), store.status.rules]).toEqual([true, RULES]);
     expect(['comment/e/text', 'comment/k/text'].map((path) => bindField(store, path).get().readOnly)).toEqual([
       false,
       true,
@@ -97,7 +75,7 @@ describe.each(ENGINES)('edit rights of a reader on $name', (engine) => {
     const { store: reader } = await storeOf('rita');
     expect([reader.canWrite(), reader.canWrite('comment')]).toEqual([false, false]);
     expect(() => reader.set('comment/e/text', 'x')).toThrow('this requires the role editor');
-    const { store: editor } = await storeOf('ed', { role: 'editor', edits: [] });
+    const { store: editor } = await storeOf('ed', { role: 'editor' });
     expect([editor.canWrite(), editor.canWrite('wall/w')]).toEqual([true, true]);
     editor.close();
     expect(editor.canWrite()).toBe(false);
@@ -106,11 +84,11 @@ describe.each(ENGINES)('edit rights of a reader on $name', (engine) => {
   it('change with a new token (S4)', async () => {
     const { server, store } = await storeOf('rita');
     const seen: unknown[] = [];
-    store.on('status', ({ edits }) => seen.push(edits));
-    server.broadcast({ type: 'rights', role: 'reader', edits: ['comment'] });
+    store.on('status', ({ rules }) => seen.push(rules));
+    server.broadcast({ type: 'rights', role: 'author', rules: { comment: rule() } });
     await waitForIdle();
-    expect([seen.at(-1), store.canWrite('comment/k')]).toEqual([['comment'], true]);
-    server.broadcast({ type: 'rights', role: 'editor', edits: [] });
+    expect([seen.at(-1), store.canWrite('comment/k')]).toEqual([{ comment: rule() }, true]);
+    server.broadcast({ type: 'rights', role: 'editor' });
     await waitForIdle();
     expect(store.canWrite('wall')).toBe(true);
   });
@@ -125,7 +103,7 @@ describe.each(ENGINES)('edit rights of a reader on $name', (engine) => {
     const draft = store.draft('comment/k');
     draft.set('comment/k/text', 'not hers');
     expect(draft.errors).toMatchObject([
-      { code: 'forbidden', path: 'comment/k/text', message: 'in comment.text you may write only where author is eva' },
+      { code: 'forbidden', path: 'comment/k/text', message: 'the role painter may not write comment ["k"]' },
     ]);
     draft.cancel();
     const { form } = bindForm(store, 'wall/w');
@@ -135,7 +113,7 @@ describe.each(ENGINES)('edit rights of a reader on $name', (engine) => {
     ];
     for (const field of [height, color]) field.onMount();
     expect([height.pattern, color.pattern]).toEqual(['readOnly', 'editable']);
-    server.broadcast({ type: 'rights', role: 'editor', edits: [] });
+    server.broadcast({ type: 'rights', role: 'editor' });
     await waitForIdle();
     expect([height.pattern, color.pattern]).toEqual(['editable', 'editable']);
   });

@@ -33,7 +33,7 @@ describe('presence', () => {
     server.broadcast({
       type: 'presence',
       peers: { [ANNA]: { at: [1, 2] }, [store.status.client]: { at: [0, 0] } },
-      users: { [ANNA]: { user: 'anna', role: 'editor' } },
+      users: { [ANNA]: { user: 'anna', role: 'editor', can_edit: true } },
     });
     await waitForIdle();
     expect([...store.presence.peers]).toEqual([

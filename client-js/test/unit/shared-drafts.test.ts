@@ -115,10 +115,10 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     const nothing = [0, undefined, 0];
     expect(await receiveDraft({ user: 'anonymous', role: 'reader' }, moved, added)).toEqual(nothing);
     expect(await receiveDraft(undefined, moved, added)).toEqual(nothing);
-    const commenter = { user: 'eva', role: 'reader', edits: ['annotation.x'] };
+    const commenter = { user: 'eva', role: 'inspector', can_edit: true };
     expect(await receiveDraft(commenter, moved)).toEqual([7, undefined, 1]);
-    expect(await receiveDraft(commenter, moved, added)).toEqual(nothing);
-    expect(await receiveDraft(commenter, ['i', 'nowhere', ['a'], {}])).toEqual(nothing);
+    expect(await receiveDraft({ ...commenter, can_edit: false }, moved, added)).toEqual(nothing);
+    expect((await receiveDraft(commenter, ['i', 'nowhere', ['a'], {}])).slice(0, 2)).toEqual([0, undefined]);
     shown.stop();
   });
 

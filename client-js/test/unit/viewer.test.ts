@@ -367,7 +367,7 @@ describe('a viewer', () => {
 
   it('becomes a store that has the rights of its user at once (V7)', async () => {
     const server = createServer();
-    server.welcomeOverrides = { role: 'reader', edits: [] };
+    server.welcomeOverrides = { role: 'reader' };
     const store = await (await new Publisher(server).open()).join();
     expect(store.status.role).toBe('reader');
     expect(() => store.set('todo/3/title', 'mine')).toThrow();
