@@ -126,7 +126,7 @@ def create_app(
         cluster       the configuration of a cluster node
         snapshots     when snapshots are published, and how long they are kept
         backup        a folder or S3 bucket for backups; `backup_policy`: when they run and how long they are kept
-        webhooks      the private networks that webhooks may reach, and their timing and limits
+        webhooks      the private networks that webhooks may reach, and their timing
 
     Without `keys` and `authenticate` every client has owner access, so the server accepts only requests for the names
     of the loopback address.

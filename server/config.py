@@ -34,12 +34,18 @@ class Limits(Struct, frozen=True):
     push: Annotated[int, "One websocket message of an editor; larger mutations use HTTP"] = 256 * KIB
     mutation: Annotated[int, "One mutation, encoded"] = 32 * MIB
     body: Annotated[int, "Any other request body"] = 8 * MIB
+    decoded_body: Annotated[int, "The memory of a JSON body after decoding"] = 384 * MIB
+    csv_file: Annotated[int, "A CSV file that is added to a table"] = 8 * MIB
     file: Annotated[int, "A file to import"] = 4 * GIB
     piece: Annotated[int, "One uploaded part of such a file"] = 8 * MIB
     imports: Annotated[int, "Unfinished imports of a user"] = 16
     running_imports: Annotated[int, "Databases that are converted at once, and as many CSV files"] = 2
     exports: Annotated[int, "Open exports, each with a process and a copy"] = 32
     exports_per_user: Annotated[int, "Open exports of a client"] = 10
+    running_exports: Annotated[int, "Exports that are computed at once; half for a client"] = 4
+    running_old_versions: Annotated[int, "Old versions that are rebuilt at once, with up to 2 GiB each"] = 2
+    queued_mutations: Annotated[int, "Mutations that wait in one project"] = 20_000
+    queued_bytes: Annotated[int, "Their size"] = 256 * MIB
     body_seconds: Annotated[float, "Time to receive a request body, plus one second per 100 KiB"] = 30.0
     header: Annotated[int, "Request line and headers"] = 32 * KIB
     in_flight: Annotated[int, "Unanswered pushes of a socket; then the server stops reading from it"] = 256
@@ -57,9 +63,16 @@ class Limits(Struct, frozen=True):
     hello_seconds: Annotated[float, "Time until a socket must send `hello`"] = 10.0
     slow_seconds: Annotated[float, "Time after which a socket that does not read is closed"] = 30.0
     connections: Annotated[int, "TCP connections; at most half the limit of open files"] = 20_000
+    connection_buffers: Annotated[int, "Memory for the buffers of all connections"] = GIB
     sockets: Annotated[int, "Live sockets of a project"] = 5_000
     sockets_per_user: Annotated[int, "Live sockets of a client, and as many SQL sockets"] = 2_000
     sql_processes: Annotated[int, "Processes for SQL from clients, with up to 640 MiB each; at least 2"] = 8
+    sql_read_seconds: Annotated[float, "Time of an SQL read outside of a transaction"] = 30.0
+    #: Writing blocks all other writers. Reading blocks no other client, but keeps an old state of the project alive.
+    write_transaction_seconds: Annotated[float, "Time of a transaction from its first write"] = 10.0
+    write_idle_seconds: Annotated[float, "Time between its statements"] = 2.0
+    read_transaction_seconds: Annotated[float, "Time of a transaction that has only read"] = 60.0
+    read_idle_seconds: Annotated[float, "Time between its statements"] = 30.0
     read_transactions: Annotated[int, "Open transactions that have only read"] = 2_000
     read_transactions_per_project: Annotated[int, "The same for one project"] = 500
     http_transactions: Annotated[int, "Open transactions over HTTP"] = 1_000
@@ -69,6 +82,9 @@ class Limits(Struct, frozen=True):
     contract_memory: Annotated[int, "Memory for contracts, beyond 500 properties for each open project"] = 2 * GIB
     members: Annotated[int, "Members of a project"] = 1_000
     links: Annotated[int, "Links of a project"] = 100
+    named_versions: Annotated[int, "Named versions of a project"] = 10_000
+    webhooks: Annotated[int, "Webhooks of a workspace"] = 10
+    webhook_events: Annotated[int, "Events that wait for one webhook; beyond this, the oldest are dropped"] = 10_000
     commits: Annotated[int, "Commits in one page of the log"] = 1_000
     open_projects: Annotated[int, "Open projects, with nine files each; idle ones are closed first"] = 1_000
     idle_seconds: Annotated[float, "Close projects that have been idle for this long"] = 300.0
@@ -124,11 +140,10 @@ class BackupPolicy(Struct, frozen=True):
 
 
 class WebhookPolicy(Struct, frozen=True):
-    """Where webhooks may send their events, when they send them, and how much is kept for them."""
+    """Where webhooks may send their events, and when they send them."""
 
     #: Networks that receivers may be in besides the public internet, such as `10.1.0.0/16` or `127.0.0.1`.
     networks: tuple[str, ...] = ()
-    per_workspace: int = 10
     #: Send `project.changed` after this long without a commit, or when a commit has waited for `max_lag_seconds`.
     quiet_seconds: float = 2.0
     max_lag_seconds: float = 10.0
@@ -136,8 +151,6 @@ class WebhookPolicy(Struct, frozen=True):
     timeout_seconds: float = 10.0
     #: The pause before a retry doubles from a second up to this.
     max_backoff_seconds: float = 600.0
-    #: Events that wait for one webhook. Beyond this, the oldest are dropped.
-    max_pending: int = 10_000
 
 
 class Settings(Struct, frozen=True):

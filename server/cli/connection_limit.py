@@ -7,8 +7,6 @@ from collections import Counter, defaultdict
 from collections.abc import Callable
 from ipaddress import IPv6Address, IPv6Network
 
-#: Memory for what all connections have received but not processed, or have not sent yet.
-MAX_BUFFERED_BYTES = 1 << 30
 #: Smaller buffers are not counted.
 SMALL_BYTES = 16 << 10
 #: Beyond the limit, connections are closed until this part of it is used, so that this is rarely necessary.
@@ -33,7 +31,7 @@ class ConnectionLimit:
     There is no fixed limit for an address, because all clients of a proxy have the same.
     """
 
-    def __init__(self, limit: int, max_bytes: int = MAX_BUFFERED_BYTES) -> None:
+    def __init__(self, limit: int, max_bytes: int) -> None:
         self._limit = limit
         self._max_bytes = max_bytes
         #: The bytes that each connection held when it was last measured, and the function that measures them.

@@ -25,7 +25,7 @@ from ..api.http import error_responses
 from ..config import KIB, Limits
 from ..platforms import system
 from ..processes.budget import FREE_BYTES
-from .connection_limit import MAX_BUFFERED_BYTES, ConnectionLimit
+from .connection_limit import ConnectionLimit
 
 #: Time limit for receiving the head of a request.
 HEAD_SECONDS = 10.0
@@ -299,7 +299,7 @@ class HttpServer(uvicorn.Server):
 def uvicorn_config(app: ASGIApp, limits: Limits | None = None, **more: Any) -> uvicorn.Config:
     """The uvicorn configuration of Sharelite."""
     limits = limits or Limits()
-    limit = ConnectionLimit(min(limits.connections, system.open_file_limit() // 2), MAX_BUFFERED_BYTES)
+    limit = ConnectionLimit(min(limits.connections, system.open_file_limit() // 2), limits.connection_buffers)
     return uvicorn.Config(
         app,
         http=partial(HttpProtocol, limit, limits.header),  # type: ignore[arg-type]

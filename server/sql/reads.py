@@ -14,15 +14,13 @@ import apsw
 
 from ..common.errors import Rejected, ShareliteError
 from ..common.model import Result, Statement
+from ..config import Limits
 from . import sql_responses
 from .statement_runner import BULK_SECONDS, Description, StatementRunner
 
 #: Receives part of the rows of a long read.
 OnRows = Callable[[bytes], None]
 POSITION = 'SELECT version FROM main."_sharelite" WHERE id=1'
-
-#: Time limit for all statements of one request.
-TIMEOUT_SECONDS = 30.0
 
 
 class VersionGone(ShareliteError):
@@ -79,9 +77,9 @@ def as_json(runner: StatementRunner, statement: Statement, index: int, put: OnRo
     return sql_responses.result(result, encoder.rest())
 
 
-def timeout_for(statements: Sequence[Statement]) -> float:
+def timeout_for(statements: Sequence[Statement], limits: Limits) -> float:
     """Time limit of a request. Statements with many parameter sets get more."""
-    return TIMEOUT_SECONDS + BULK_SECONDS * sum(len(each.many or ()) for each in statements)
+    return limits.sql_read_seconds + BULK_SECONDS * sum(len(each.many or ()) for each in statements)
 
 
 def read(runner: StatementRunner, put: OnRows | None, statements: Sequence[Statement], at: int | None = None) -> bytes:

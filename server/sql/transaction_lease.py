@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from ..common.errors import ShareliteError
+from ..config import Limits
 
 
 class LeaseExpired(ShareliteError):
@@ -23,10 +24,13 @@ class LeaseTerms(Struct, frozen=True):
     idle: float
     total: float
 
+    @staticmethod
+    def reading(limits: Limits) -> LeaseTerms:
+        return LeaseTerms(limits.read_idle_seconds, limits.read_transaction_seconds)
 
-#: Reading blocks no other client, but keeps an old state of the project alive. Writing blocks all other writers.
-READING = LeaseTerms(30.0, 60.0)
-WRITING = LeaseTerms(2.0, 10.0)
+    @staticmethod
+    def writing(limits: Limits) -> LeaseTerms:
+        return LeaseTerms(limits.write_idle_seconds, limits.write_transaction_seconds)
 
 
 class Lease:

@@ -33,8 +33,6 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 Form = Literal["db", "sql", "json", "csv", "zip"]
-#: Exports that work at the same time. Others wait.
-MAX_WORKING = 4
 #: Required disk space as a multiple of the database size: the copy, the database generated from it, and a reserve.
 SPACE_FACTOR = 3
 POSITION = 'SELECT version FROM "_sharelite" WHERE id=1'
@@ -61,7 +59,7 @@ class ExportService:
         self._files = files
         self._folder = data / "exports"
         self._open = SharedSlots(limits.exports, limits.exports_per_user, limits.workspace_share)
-        self._working = SharedSlots(MAX_WORKING, MAX_WORKING // 2, limits.workspace_share)
+        self._working = SharedSlots(limits.running_exports, max(1, limits.running_exports // 2), limits.workspace_share)
         self._cleanups: set[asyncio.Task[None]] = set()
 
     def start(self) -> None:

@@ -25,8 +25,9 @@ class WebhookService:
     def __init__(self, catalog: Catalog, policy: WebhookPolicy, limits: Limits) -> None:
         self._catalog = catalog
         self._policy = policy
+        self._max_webhooks = limits.webhooks
         self._registry = registry = WebhookRegistry(catalog)
-        self._queues = queues = WebhookQueues(catalog, registry, policy.max_pending)
+        self._queues = queues = WebhookQueues(catalog, registry, limits.webhook_events)
         self._sender = WebhookSender(policy, limits)
         #: Workspaces that are sending a test event.
         self._testing: set[str] = set()
@@ -51,8 +52,8 @@ class WebhookService:
             raise BadRequest("events: name at least one, or omit this member to receive all")
         async with self._catalog.workspaces.lock(workspace):
             self._catalog.workspaces.require_not_deleting(workspace)
-            if len(self._registry.of_workspace(workspace)) >= self._policy.per_workspace:
-                raise Conflict(f"a workspace can have {self._policy.per_workspace} webhooks; remove one first")
+            if len(self._registry.of_workspace(workspace)) >= self._max_webhooks:
+                raise Conflict(f"a workspace can have {self._max_webhooks} webhooks; remove one first")
             return await self._registry.add(workspace, url, [each for each in EVENT_TYPES if each in events], by)
 
     async def remove(self, workspace: str, id: str, by: str) -> None:

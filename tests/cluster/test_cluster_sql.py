@@ -13,10 +13,9 @@ import pytest
 
 import sharelite
 from sharelite.dbapi import Connection, OperationalError, ProgrammingError, connect
-from sharelite.sql.transaction_lease import LeaseTerms
 from tests.support.driver_internals import socket_of, switch_host
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
-from tests.support.server_thread import TIMEOUT
+from tests.support.server_thread import LONG_LEASES, TIMEOUT
 from tests.support.sql_websocket import sql_socket
 from tests.support.waiting import wait_for
 from tests.unit.project.test_search import trees
@@ -27,7 +26,7 @@ ALL = "SELECT id, text FROM note ORDER BY id"
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessCluster]:
-    with in_process_cluster(tmp_path_factory.mktemp("cluster")) as created:
+    with in_process_cluster(tmp_path_factory.mktemp("cluster"), limits=LONG_LEASES) as created:
         yield created
 
 
@@ -214,10 +213,7 @@ def test_a_disconnected_client_of_a_follower_releases_its_lock(cluster: InProces
         assert ben.execute(ALL).fetchall() == [("b", "ben")]
 
 
-def test_a_client_that_leaves_a_follower_during_begin_holds_no_lock(
-    cluster: InProcessCluster, monkeypatch: pytest.MonkeyPatch
-) -> None:  # Q12, K4
-    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(600.0, 600.0))
+def test_a_client_that_leaves_a_follower_during_begin_holds_no_lock(cluster: InProcessCluster) -> None:  # Q12, K4
     project = cluster.project()
     with connect_to(cluster, "a", project, autocommit=True) as ben:
         for number in range(5):

@@ -12,8 +12,7 @@ import pytest
 
 import sharelite
 from sharelite.dbapi import Connection, connect
-from sharelite.sql.transaction_lease import LeaseTerms
-from tests.support.server_thread import TIMEOUT, ServerThread
+from tests.support.server_thread import LONG_LEASES, TIMEOUT, ServerThread
 
 STEPS = 60
 TABLES = [
@@ -205,10 +204,8 @@ def same(theirs: Any, ours: Any) -> bool:
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(TIMEOUT, 10 * TIMEOUT))
-        with ServerThread(tmp_path_factory.mktemp("differential") / "data") as serving:
-            yield serving
+    with ServerThread(tmp_path_factory.mktemp("differential") / "data", limits=LONG_LEASES) as serving:
+        yield serving
 
 
 def both(server: ServerThread) -> tuple[sqlite3.Connection, Connection]:

@@ -20,10 +20,9 @@ from sharelite.platforms import system
 from sharelite.processes.budget import ByteBudget, Reservation
 from sharelite.schema.contract_inference import empty_contract
 from sharelite.sql.row_spool import MEMORY_BYTES, Spool
-from sharelite.sql.transaction_lease import LeaseTerms
 from tests.http.test_sql import CLIENT
 from tests.support.http_project import Sql
-from tests.support.server_thread import TIMEOUT, ServerThread
+from tests.support.server_thread import LONG_LEASES, TIMEOUT, ServerThread
 from tests.support.sql_websocket import Rejection, sql_socket
 
 #: Names that could end a quoted name, a string, a comment, a statement or a path.
@@ -43,7 +42,7 @@ EVIL = [
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
-    with ServerThread(tmp_path_factory.mktemp("faults") / "data") as serving:
+    with ServerThread(tmp_path_factory.mktemp("faults") / "data", limits=LONG_LEASES) as serving:
         yield serving
 
 
@@ -157,7 +156,6 @@ def test_unique_values_can_be_swapped(own: Sql) -> None:  # Q2
 
 def test_a_write_can_be_retried_after_a_full_disk(sql: Sql, monkeypatch: pytest.MonkeyPatch) -> None:  # Q3
     body = {"statements": ["INSERT INTO note(id) VALUES ('a')"], "id": [CLIENT, 1]}
-    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(TIMEOUT, TIMEOUT))
     with monkeypatch.context() as full, sql_socket(sql.server, sql.project) as ann:
         ann.request("begin")
         ann.run("INSERT INTO note(id) VALUES ('b')")

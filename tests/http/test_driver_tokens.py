@@ -24,10 +24,9 @@ from cryptography.x509.oid import NameOID
 import sharelite
 from sharelite.access.auth import LEEWAY_SECONDS, Identity
 from sharelite.access.tokens import Grants, issue, load_keys
-from sharelite.sql.transaction_lease import LeaseTerms
 from tests.http.test_app import key_file
 from tests.support.driver_internals import lose_next_response
-from tests.support.server_thread import TIMEOUT, ServerThread
+from tests.support.server_thread import LONG_LEASES, TIMEOUT, ServerThread
 from tests.support.waiting import wait_for
 from tests.support.write_pipelines import SCENE
 
@@ -288,9 +287,8 @@ def test_an_idle_connection_ends_with_its_token_and_continues_with_the_next(tmp_
         ann.close()
 
 
-def test_after_a_fork_each_process_has_a_connection_of_its_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(TIMEOUT, TIMEOUT))
-    with ServerThread(tmp_path / "data") as server:
+def test_after_a_fork_each_process_has_a_connection_of_its_own(tmp_path: Path) -> None:
+    with ServerThread(tmp_path / "data", limits=LONG_LEASES) as server:
         project = server.http.post("/v1/projects", json={"name": "plan", "contract": SCENE}).json()["id"]
         words = [sys.executable, "-c", FORKS, f"sharelite://127.0.0.1:{server.port}/{project}"]
         done = subprocess.run(words, capture_output=True, text=True, timeout=TIMEOUT)

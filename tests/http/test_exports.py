@@ -20,7 +20,6 @@ import pytest
 
 from sharelite.schema.contract import Contract
 from sharelite.schema.tables.plain_tables import create_plain
-from sharelite.transfer.export_service import MAX_WORKING
 from sharelite.transfer.transfer_worker import MAX_ANSWER_BYTES
 from tests.support.foreign_databases import SAMPLE, create_database, rows
 from tests.support.import_export import content, export_bytes, import_file
@@ -228,7 +227,7 @@ def test_stalled_downloads_do_not_delay_other_exports(server: ServerThread, scen
         row = ["i", "note", [str(number)], {"text": "x" * (1 << 20)}]
         server.http.post(f"/v1/projects/{large}/mutations", json={"changes": [row]}).raise_for_status()
     with ExitStack() as held:
-        for _ in range(2 * MAX_WORKING):
+        for _ in range(2 * server.app.settings.limits.running_exports):
             held.enter_context(server.http.stream("GET", f"/v1/projects/{large}/export"))
         assert export_bytes(server.http, scene, "csv")
 

@@ -11,6 +11,7 @@ import pytest
 
 from sharelite.cli.commands.serve import bind_socket
 from sharelite.cli.http_server import HttpServer, uvicorn_config
+from sharelite.config import Limits
 
 REQUEST = b"GET /v1/projects/%b HTTP/1.1\r\nhost: localhost\r\n\r\n"
 UPGRADE = (
@@ -75,8 +76,7 @@ async def _send_two_requests() -> None:
     ],
     ids=["part of a body", "pipelined requests", "part of a frame", "unread response"],
 )
-def test_buffers_beyond_the_total_cost_a_connection(data: bytes, monkeypatch: pytest.MonkeyPatch) -> None:  # W10
-    monkeypatch.setattr("sharelite.cli.http_server.MAX_BUFFERED_BYTES", 300_000)
+def test_buffers_beyond_the_total_cost_a_connection(data: bytes) -> None:  # W10
     asyncio.run(asyncio.wait_for(_send_until_disconnected(data), 30))
 
 
@@ -92,7 +92,8 @@ async def _send_until_disconnected(data: bytes) -> None:
         while not (await receive())["type"].endswith("disconnect"):
             pass
 
-    server = HttpServer(uvicorn_config(app, lifespan="off"), ready.set, lambda: asyncio.sleep(0))
+    config = uvicorn_config(app, Limits(connection_buffers=300_000), lifespan="off")
+    server = HttpServer(config, ready.set, lambda: asyncio.sleep(0))
     with closing(bind_socket("127.0.0.1", 0)) as listener:
         serving = asyncio.create_task(server.serve([listener]))
         await ready.wait()

@@ -266,3 +266,16 @@ def test_large_contracts_of_open_projects_share_a_limit(tmp_path: Path) -> None:
         assert error(server.http.get(tables)) == (503, "unavailable")
         assert server.http.delete(f"/v1/projects/{first.project}").status_code == 204
         assert server.http.get(tables).status_code == 200
+
+
+def test_the_operator_sets_the_limits_of_bodies_and_named_versions(tmp_path: Path) -> None:  # W26
+    with ServerThread(tmp_path, limits=Limits(named_versions=1, csv_file=3, decoded_body=10_000)) as server:
+        address = f"/v1/projects/{server.project()}"
+        server.http.post(f"{address}/versions", json={"name": "first"}).raise_for_status()
+        binary = {"content-type": "application/octet-stream"}
+        refused = [
+            server.http.post(f"{address}/versions", json={"name": "second"}),
+            server.http.post(f"{address}/csv?table=note", content=b"id\na\n", headers=binary),
+            server.http.patch(address, json={"meta": {"tags": [0] * 2_000}}),
+        ]
+    assert [error(each)[1] for each in refused] == ["too_large"] * 3

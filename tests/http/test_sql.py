@@ -19,6 +19,7 @@ from starlette.requests import HTTPConnection
 
 from sharelite.access.auth import Identity
 from sharelite.app import create_app
+from sharelite.config import Limits
 from sharelite.processes.child_process import MAX_MESSAGE_BYTES
 from sharelite.sql import statement_kind
 from sharelite.sql.sql_guard import MAX_MEMORY_BYTES, SqlGuard, Watchdog
@@ -33,6 +34,12 @@ COUNT = "WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c) "
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
     with ServerThread(tmp_path_factory.mktemp("sql") / "data") as serving:
+        yield serving
+
+
+@pytest.fixture(scope="module")
+def impatient_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("impatient") / "data", limits=Limits(sql_read_seconds=0.3)) as serving:
         yield serving
 
 
@@ -316,9 +323,10 @@ LONG = "hex(zeroblob(20000000))"
     ids=["trim", "instr", "like", "json_extract", "json_patch"],
 )  # fmt: skip
 def test_an_uninterruptible_read_is_killed(  # Q7
-    sql: Sql, call: str, monkeypatch: pytest.MonkeyPatch
+    impatient_server: ServerThread, call: str
 ) -> None:
-    monkeypatch.setattr("sharelite.sql.reads.TIMEOUT_SECONDS", 0.3)
+    sql = Sql(impatient_server)
+    sql.post("SELECT 1")  # starts a query process
     started = time.monotonic()
     sql.post(f"SELECT length({call})")
     assert time.monotonic() - started < 5
@@ -416,9 +424,8 @@ def test_an_endless_write_is_interrupted(sql: Sql, text: str, monkeypatch: pytes
 
 
 @pytest.mark.parametrize("text", [COUNT + "SELECT max(n) FROM c", COUNT + "SELECT count(*) FROM c a, c b"])
-def test_an_endless_read_is_interrupted(sql: Sql, text: str, monkeypatch: pytest.MonkeyPatch) -> None:  # Q7
-    monkeypatch.setattr("sharelite.sql.reads.TIMEOUT_SECONDS", 0.3)
-    status, code, message = sql.rejected(text)
+def test_an_endless_read_is_interrupted(impatient_server: ServerThread, text: str) -> None:  # Q7
+    status, code, message = Sql(impatient_server).rejected(text)
     assert (status, code) == (422, "over_budget") and "0.3 s" in message
 
 

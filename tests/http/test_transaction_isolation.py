@@ -12,8 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from sharelite.sql.transaction_lease import LeaseTerms
-from tests.support.server_thread import TIMEOUT, ServerThread
+from tests.support.server_thread import LONG_LEASES, TIMEOUT, ServerThread
 from tests.support.sql_websocket import Rejection, SqlSocket, sql_socket
 
 TEST = {
@@ -35,14 +34,8 @@ SET = "UPDATE test SET value = ? WHERE id = ?"
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
-    with ServerThread(tmp_path_factory.mktemp("isolation") / "data") as serving:
+    with ServerThread(tmp_path_factory.mktemp("isolation") / "data", limits=LONG_LEASES) as serving:
         yield serving
-
-
-@pytest.fixture(autouse=True)
-def long_leases(monkeypatch: pytest.MonkeyPatch) -> None:
-    """On a busy machine, a transaction can wait for longer than its usual two seconds."""
-    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(600.0, 600.0))
 
 
 @pytest.fixture

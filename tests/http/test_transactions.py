@@ -6,6 +6,7 @@ import secrets
 import threading
 import time
 from collections.abc import Iterator
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -13,9 +14,9 @@ import pytest
 from websockets.sync.client import connect
 
 from sharelite.config import Limits
-from sharelite.sql.transaction_lease import READING, Lease, LeaseTerms
+from sharelite.sql.transaction_lease import Lease, LeaseTerms
 from tests.support.http_project import error
-from tests.support.server_thread import TIMEOUT, ServerThread, location
+from tests.support.server_thread import LONG_LEASES, TIMEOUT, ServerThread, location
 from tests.support.sql_websocket import Rejection, SqlSocket, sql_socket
 from tests.support.write_pipelines import SCENE
 
@@ -26,8 +27,16 @@ ENDLESS = "INSERT INTO note(id) " + COUNT.format(-1) + "SELECT n FROM c WHERE n 
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
+def shared_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
     with ServerThread(tmp_path_factory.mktemp("transactions") / "data") as serving:
+        yield serving
+
+
+@pytest.fixture
+def server(request: pytest.FixtureRequest, shared_server: ServerThread, tmp_path: Path) -> Iterator[ServerThread]:
+    """A test that passes limits gets a server of its own."""
+    limits = getattr(request, "param", None)
+    with nullcontext(shared_server) if limits is None else ServerThread(tmp_path / "own", limits=limits) as serving:
         yield serving
 
 
@@ -258,10 +267,8 @@ def test_a_commit_without_changes_consumes_its_id(server: ServerThread, project:
         assert ann.commit(id=[CLIENT, 2])["changed"]
 
 
-def test_an_idle_transaction_is_rolled_back(
-    server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
-) -> None:  # Q12
-    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(0.2, 5.0))
+@pytest.mark.parametrize("server", [Limits(write_idle_seconds=0.2, write_transaction_seconds=5.0)], indirect=True)
+def test_an_idle_transaction_is_rolled_back(server: ServerThread, project: str) -> None:  # Q12
     with sql_socket(server, project) as ann, server.open(project) as ws:
         ann.begin()
         ann.run(INSERT, "a")
@@ -273,10 +280,8 @@ def test_an_idle_transaction_is_rolled_back(
         assert ids(ann) == ["b"]
 
 
-def test_a_transaction_above_its_time_limit_is_rolled_back(
-    server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
-) -> None:  # Q12
-    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(0.3, 0.5))
+@pytest.mark.parametrize("server", [Limits(write_idle_seconds=0.3, write_transaction_seconds=0.5)], indirect=True)
+def test_a_transaction_above_its_time_limit_is_rolled_back(server: ServerThread, project: str) -> None:  # Q12
     with sql_socket(server, project) as ann:
         ann.begin("immediate")
         with pytest.raises(Rejection) as failed:
@@ -286,10 +291,8 @@ def test_a_transaction_above_its_time_limit_is_rolled_back(
         assert failed.value.code == "lease_expired" and "0.5 s" in failed.value.message
 
 
-def test_a_late_commit_reports_the_expired_lease(
-    server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
-) -> None:  # Q12
-    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(0.2, 30.0))
+@pytest.mark.parametrize("server", [Limits(write_idle_seconds=0.2, write_transaction_seconds=30.0)], indirect=True)
+def test_a_late_commit_reports_the_expired_lease(server: ServerThread, project: str) -> None:  # Q12
     with sql_socket(server, project) as ann, sql_socket(server, project) as bob:
         ann.begin("immediate")
         bob.begin("immediate")
@@ -299,10 +302,8 @@ def test_a_late_commit_reports_the_expired_lease(
         assert "it was idle for 0.2 s" in late[0].message
 
 
-def test_a_long_statement_ends_with_the_lease(
-    server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
-) -> None:  # Q12
-    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(0.3, 0.5))
+@pytest.mark.parametrize("server", [Limits(write_idle_seconds=0.3, write_transaction_seconds=0.5)], indirect=True)
+def test_a_long_statement_ends_with_the_lease(server: ServerThread, project: str) -> None:  # Q12
     with sql_socket(server, project) as ann:
         ann.begin("immediate")
         assert fails(ann, ENDLESS).transaction == "gone"
@@ -310,10 +311,8 @@ def test_a_long_statement_ends_with_the_lease(
         ann.run(INSERT, "a")
 
 
-def test_a_long_read_transaction_expires(
-    server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
-) -> None:  # Q12
-    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.READING", LeaseTerms(0.2, 5.0))
+@pytest.mark.parametrize("server", [Limits(read_idle_seconds=0.2, read_transaction_seconds=5.0)], indirect=True)
+def test_a_long_read_transaction_expires(server: ServerThread, project: str) -> None:  # Q12
     with sql_socket(server, project) as ann:
         ann.begin()
         ids(ann)
@@ -322,7 +321,7 @@ def test_a_long_read_transaction_expires(
 
 
 def test_each_statement_renews_the_lease() -> None:  # Q12
-    lease = Lease(100.0, READING)
+    lease = Lease(100.0, LeaseTerms.reading(Limits()))
     lease.begin(100.0, LeaseTerms(2.0, 10.0))
     lease.touch(101.5)
     assert (lease.deadline(busy=False), lease.deadline(busy=True)) == (103.5, 110.0)
@@ -330,15 +329,8 @@ def test_each_statement_renews_the_lease() -> None:  # Q12
     assert "2 s" in str(lease.expired(103.5, busy=False)) and "10 s" in str(lease.expired(110.0, busy=True))
 
 
-@pytest.fixture
-def endless_leases(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Prevents rollbacks of expired transactions."""
-    monkeypatch.setattr("sharelite.project.sql.interactive_transactions.WRITING", LeaseTerms(600.0, 600.0))
-
-
-def test_a_connection_that_ends_rolls_back_at_once(
-    server: ServerThread, project: str, endless_leases: None
-) -> None:  # Q12
+@pytest.mark.parametrize("server", [LONG_LEASES], indirect=True)
+def test_a_connection_that_ends_rolls_back_at_once(server: ServerThread, project: str) -> None:  # Q12
     with sql_socket(server, project) as bob:
         with sql_socket(server, project) as ann:
             ann.begin()
@@ -350,8 +342,9 @@ def test_a_connection_that_ends_rolls_back_at_once(
 @pytest.mark.parametrize(
     "message", [{"type": "begin", "mode": "immediate"}, {"type": "commit", "id": [CLIENT, 1], "transaction": "lost"}]
 )
+@pytest.mark.parametrize("server", [LONG_LEASES], indirect=True)
 def test_a_connection_that_ends_in_a_request_does_not_stop_the_project(
-    server: ServerThread, project: str, endless_leases: None, message: dict[str, Any]
+    server: ServerThread, project: str, message: dict[str, Any]
 ) -> None:  # Q12
     for number in range(20):
         with sql_socket(server, project) as ann:
@@ -361,9 +354,8 @@ def test_a_connection_that_ends_in_a_request_does_not_stop_the_project(
         assert pushed.status_code == 200, pushed.text
 
 
-def test_a_connection_that_ends_in_a_statement_ends_the_statement(
-    server: ServerThread, project: str, endless_leases: None
-) -> None:  # Q12
+@pytest.mark.parametrize("server", [LONG_LEASES], indirect=True)
+def test_a_connection_that_ends_in_a_statement_ends_the_statement(server: ServerThread, project: str) -> None:  # Q12
     with sql_socket(server, project) as bob:
         with sql_socket(server, project) as ann:
             ann.begin("immediate")

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from sharelite.config import WebhookPolicy
+from sharelite.config import Limits, WebhookPolicy
 from sharelite.webhooks.webhook_events import WebhookEvent
 from sharelite.webhooks.webhook_queues import WebhookQueues
 from sharelite.webhooks.webhook_registry import WebhookRegistry
@@ -28,7 +28,7 @@ NEVER = replace(QUICK, quiet_seconds=3600, max_lag_seconds=3600)
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
-    with ServerThread(tmp_path_factory.mktemp("data"), webhooks=replace(QUICK, per_workspace=2)) as running:
+    with ServerThread(tmp_path_factory.mktemp("data"), webhooks=QUICK, limits=Limits(webhooks=2)) as running:
         yield running
 
 
@@ -160,7 +160,7 @@ def test_hanging_receivers_get_only_the_share_of_their_workspace(
 
 
 def test_a_full_queue_drops_its_oldest_events(tmp_path: Path, receiver: WebhookReceiver) -> None:  # F6
-    with ServerThread(tmp_path, webhooks=replace(QUICK, max_pending=2)) as server:
+    with ServerThread(tmp_path, webhooks=QUICK, limits=Limits(webhook_events=2)) as server:
         receiver.default = 500
         receiver.subscribe(server.http)
         project = create(server)
@@ -246,7 +246,7 @@ def test_deleting_a_workspace_removes_its_webhooks(
     project = create(server, workspace)
     events = [WebhookEvent("project.updated", str(number), 0, workspace, project, {}) for number in range(250)]
     services = server.app.state.backend.services
-    queues = WebhookQueues(services.catalog, WebhookRegistry(services.catalog), QUICK.max_pending)
+    queues = WebhookQueues(services.catalog, WebhookRegistry(services.catalog), Limits().webhook_events)
     append = queues.append(receiver.webhook.rpartition("/")[2], events)
     asyncio.run_coroutine_threadsafe(append, server.loop).result(TIMEOUT)
 

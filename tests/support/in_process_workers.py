@@ -23,9 +23,9 @@ from sharelite.storage.snapshots.snapshot_store import SnapshotStores
 from sharelite.storage.snapshots.wal_overlay import WalOverlay
 
 
-def workers_on(pool: Executor, batches: int = MAX_BATCHES) -> Workers:
+def workers_on(pool: Executor, batches: int = MAX_BATCHES, limits: Limits | None = None) -> Workers:
     """Workers that use one pool for everything."""
-    return Workers.create(pool, pool, pool, QueryThreads(pool), batches)
+    return Workers.create(pool, pool, pool, QueryThreads(pool), batches, limits=limits)
 
 
 class InProcessChunkMaker:

@@ -19,9 +19,12 @@ from websockets.sync.client import ClientConnection, connect
 from sharelite.app import Sharelite, create_app
 from sharelite.cli.commands.serve import bind_socket
 from sharelite.cli.http_server import HttpServer, uvicorn_config
+from sharelite.config import Limits
 from sharelite.platforms import system
 
 TIMEOUT = 60.0
+#: On a busy machine, a transaction can wait for longer than its usual two seconds.
+LONG_LEASES = Limits(write_idle_seconds=600, write_transaction_seconds=600)
 TEXT = {"type": "string"}
 NOTES: dict[str, Any] = {
     "type": "object",

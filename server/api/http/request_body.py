@@ -29,8 +29,6 @@ Tag = Annotated[str, Meta(max_length=256)]
 MIN_BYTES_PER_SECOND = 100 * 1024
 #: Larger bodies are decoded in a thread, because they would block the event loop.
 LARGE_BYTES = 256 * 1024
-#: Memory that one JSON body may need.
-MAX_DECODED_BYTES = 384 * 1024 * 1024
 DRAIN_BYTES = 64 * 1024 * 1024
 DRAIN_SECONDS = 10.0
 
@@ -104,9 +102,10 @@ async def read(request: Request, limit: int, seconds: float) -> bytes:
         raise TooLarge("the request body", int(size), limit)
     raw = await collect(request, limit, seconds)
     needed = await offload(decoded_size, raw) if len(raw) > LARGE_BYTES else decoded_size(raw)
-    if needed > MAX_DECODED_BYTES:
-        raise TooLarge("the request body, with its many values decoded,", needed, MAX_DECODED_BYTES)
-    backend(request).reserve_memory(request).add(needed - len(raw))
+    server = backend(request)
+    if needed > server.settings.limits.decoded_body:
+        raise TooLarge("the request body, with its many values decoded,", needed, server.settings.limits.decoded_body)
+    server.reserve_memory(request).add(needed - len(raw))
     return raw
 
 

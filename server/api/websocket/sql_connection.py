@@ -13,6 +13,7 @@ from typing import Any, Literal, assert_never, get_args
 
 import msgspec
 from msgspec import Raw, Struct
+from msgspec.structs import asdict
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
 from ...access.auth import ANONYMOUS_IDENTITY, rate_limit_key
@@ -28,7 +29,7 @@ from ...service.project_access import ProjectAccess
 from ...service.services import Services
 from ...service.sql_access import SqlSession
 from ...sql import sql_requests
-from ...sql.transaction_lease import WRITING
+from ...sql.transaction_lease import LeaseTerms
 from ...sync.sessions.session_actions import close_code
 
 logger = logging.getLogger(__name__)
@@ -135,6 +136,7 @@ class SqlConnection:
         self._session: SqlSession | None = None
         self._prepared: dict[int, str] = {}
         self._last_prepared_id = 0
+        self._lease_terms = asdict(LeaseTerms.writing(sql_sockets.settings.limits))
         self._disconnect_reason: ShareliteError | None = None
         address = rate_limit_key(ANONYMOUS_IDENTITY, websocket)
         self._share = FairShare.of_stranger(sql_sockets.services.catalog, address)
@@ -253,7 +255,7 @@ class SqlConnection:
         self._session = session = SqlSession(access)
         role = session.check().role.name
         version, epoch = await session.open()
-        limits = {"idle": WRITING.idle, "total": WRITING.total, "message": self._sql_sockets.settings.limits.frame}
+        limits = {**self._lease_terms, "message": self._sql_sockets.settings.limits.frame}
         await self._send_message(
             "welcome", protocol=1, project=self._id, workspace=access.record.workspace, name=access.record.name,
             version=version, epoch=epoch, user=identity.user, role=role, limits=limits,
@@ -274,9 +276,8 @@ class SqlConnection:
                     await self._send_message("answer", n=message.n)
                 case "begin":
                     begun = await session.begin(message.mode, message.version)
-                    limits = {"idle": WRITING.idle, "total": WRITING.total}
                     await self._send_message(
-                        "answer", n=message.n, transaction=begun.id, version=begun.version, **limits
+                        "answer", n=message.n, transaction=begun.id, version=begun.version, **self._lease_terms
                     )
                 case "commit":
                     id = sql_requests.mutation_id(message.id)

@@ -57,8 +57,6 @@ if TYPE_CHECKING:
     from ..project import Project
     from ..snapshots.snapshot_publisher import Publisher
 
-#: Maximum named versions of a project.
-MAX_NAMED_VERSIONS = 10_000
 #: Seconds for which a comparison is cached, so that a client can fetch it page by page.
 CACHE_SECONDS = 30.0
 #: Returns the named version to write, given the existing ones, the log position and the time.
@@ -192,8 +190,8 @@ class History:
                 if duplicate.version == number and version is not None:
                     raise _Unchanged(duplicate)
                 raise _name_exists(name)
-            if len(existing) >= MAX_NAMED_VERSIONS:
-                raise Rejected("too_large", f"a project has at most {MAX_NAMED_VERSIONS:,} named versions; delete some")
+            if len(existing) >= (limit := self._project.limits.named_versions):
+                raise Rejected("too_large", f"a project has at most {limit:,} named versions; delete some")
             return NamedVersion(position.seq + 1, name, number, at, by)
 
         return await self._append_named_version(named_version)

@@ -27,7 +27,7 @@ from ...sql import sql_guard, sql_responses, statement_kind
 from ...sql.reads import OnRows, VersionGone, read_in_transaction
 from ...sql.sql_requests import Mode, SqlRequest
 from ...sql.statement_runner import check_response_size
-from ...sql.transaction_lease import READING, WRITING, Lease, LeaseExpired
+from ...sql.transaction_lease import Lease, LeaseExpired, LeaseTerms
 from ...sync.mutations.open_transaction import WriteConflict, savepoint_number
 from ..project import Project
 from .project_sql import SEARCH_NEEDS_READ_ONLY, StatementRejected, uses_search_index
@@ -59,7 +59,7 @@ class InteractiveTransaction:
         self._project = project
         self._mode = mode
         self._loop = asyncio.get_running_loop()
-        self._lease = Lease(self._loop.time(), READING)
+        self._lease = Lease(self._loop.time(), LeaseTerms.reading(project.limits))
         self._lock = asyncio.Lock()
         self._busy = False
         #: Names its session in a query process; None before the first statement.
@@ -289,7 +289,7 @@ class InteractiveTransaction:
         await self._end_session()
         self._session = secrets.token_hex(8)
         await self._dry_run(IsolatedDryRun.begin, sql_guard.WRITE_SECONDS, self._base)
-        self._lease.begin(self._loop.time(), WRITING)
+        self._lease.begin(self._loop.time(), LeaseTerms.writing(self._project.limits))
         self._set_timeout()
         for name in self._savepoints:
             await self._write(IsolatedDryRun.savepoint, "SAVEPOINT", name)

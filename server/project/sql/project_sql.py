@@ -157,7 +157,7 @@ async def _read_in_process(
         function,
         statements,
         request.at,
-        seconds=timeout_for(statements),
+        seconds=timeout_for(statements, project.limits),
         on_rows=on_rows,
     )
     if request.at in (None, project.version):
@@ -198,7 +198,7 @@ async def read_results(project: Project, statements: Sequence[Statement]) -> tup
 
     searches = await uses_search_index(project, statements)
     return await project.readers.query_in_process(
-        reads.read_values, statements, searches=searches, seconds=timeout_for(statements)
+        reads.read_values, statements, searches=searches, seconds=timeout_for(statements, project.limits)
     )
 
 
@@ -309,7 +309,7 @@ async def _run_separately(
     encoded_results: list[bytes] = []
     version = project.version
     size = 0
-    seconds_left = timeout_for(request.statements)
+    seconds_left = timeout_for(request.statements, project.limits)
     for index, statement in enumerate(request.statements):
         try:
             check_response_size(size)
@@ -320,7 +320,11 @@ async def _run_separately(
                 start = time.monotonic()
                 try:
                     found = await project.readers.query_in_process(
-                        reads.read_one, statement, index, searches=searches, seconds=timeout_for((statement,))
+                        reads.read_one,
+                        statement,
+                        index,
+                        searches=searches,
+                        seconds=timeout_for((statement,), project.limits),
                     )
                 finally:
                     seconds_left -= time.monotonic() - start

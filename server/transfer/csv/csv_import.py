@@ -24,8 +24,6 @@ if TYPE_CHECKING:
     from ...project.project import Project
     from ...project.project_interfaces import CheckAccess
 
-#: The rows must fit into one mutation. `sharelite import` sends larger files in several.
-MAX_FILE_BYTES = 8 << 20
 CPU_SECONDS = 60.0
 
 

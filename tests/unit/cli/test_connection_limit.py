@@ -22,7 +22,7 @@ class Connection(asyncio.Transport):
 
 @pytest.mark.parametrize("addresses", [["10.0.0.1"] * 3, ["2001:db8::1", "2001:db8::2", "2001:db8::3"]])
 def test_the_address_with_the_most_connections_makes_room(addresses: list[str]) -> None:  # W10
-    limit = ConnectionLimit(4)
+    limit = ConnectionLimit(4, 1_000_000)
     quiet = Connection(limit, "10.0.0.2")
     many = [Connection(limit, address, is_busy=True) for address in addresses]
 
@@ -32,7 +32,7 @@ def test_the_address_with_the_most_connections_makes_room(addresses: list[str]) 
 
 
 def test_idle_connections_are_closed_first_and_closed_ones_make_room() -> None:  # W10
-    limit = ConnectionLimit(2)
+    limit = ConnectionLimit(2, 1_000_000)
     connections = [Connection(limit, "10.0.0.1", is_busy) for is_busy in (True, False, True, True)]
     assert [each.is_open for each in connections] == [True, False, True, False]
 

@@ -21,6 +21,7 @@ from hypothesis import strategies as st
 from sharelite.cluster.single_node import SingleNode
 from sharelite.common.errors import Rejected, Unavailable
 from sharelite.common.model import Edit, Mutation, MutationId, Outcome
+from sharelite.config import Limits
 from sharelite.pipeline.project_files import CHECKPOINT_PAGES, OVERDUE_PAGES
 from sharelite.pipeline.schema_change import schema_change
 from sharelite.processes.budget import ByteBudget, Reservation
@@ -122,12 +123,13 @@ def run(
     scenario: Callable[[Project, Client, _WatchedFiles], Awaitable[None]],
     replicator: _PausedReplicator | None = None,
     chunk_maker: ChunkMaker | None = None,
+    limits: Limits | None = None,
 ) -> None:
     async def main() -> None:
         with ThreadPoolExecutor(4) as pool:
             files = _WatchedFiles(Files(), folder, PROJECT)
             pipeline = new_pipeline(folder, files=files, replicator=replicator)
-            workers = workers_on(pool)
+            workers = workers_on(pool, limits=limits)
             project = Project(
                 pipeline,
                 files,
@@ -398,9 +400,7 @@ def test_the_counter_of_a_client_survives_many_other_clients(
     pipeline.close()
 
 
-def test_large_mutations_are_split_over_several_batches(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("sharelite.project.write_queue.MAX_WAITING_BYTES", 25 << 20)
-
+def test_large_mutations_are_split_over_several_batches(tmp_path: Path) -> None:
     async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         large = [msgspec.structs.replace(ann.mutation(put("note", f"n{i}")), size=6 << 20) for i in range(7)]
         answers = [project.submit(large[0])]
@@ -411,7 +411,7 @@ def test_large_mutations_are_split_over_several_batches(tmp_path: Path, monkeypa
         assert [answer.version for answer in await asyncio.gather(*answers)] == [2, 3, 4, 5, 6, 7]
         assert (await project.mutate(large[6])).version == 8
 
-    run(tmp_path, scenario)
+    run(tmp_path, scenario, limits=Limits(queued_bytes=25 << 20))
     reader = databases(tmp_path).log_reader()
     found: Any = reader.execute("SELECT count(*) FROM entries").fetchone()
     reader.close()

@@ -8,7 +8,7 @@ from typing import Annotated
 from msgspec import UNSET, Meta, Struct, UnsetType
 
 from ....service.permissions import ProjectAction, ServerAction, WorkspaceAction
-from ....transfer.csv.csv_import import MAX_FILE_BYTES, CsvImported, CsvOptions
+from ....transfer.csv.csv_import import CsvImported, CsvOptions
 from ....transfer.import_service import Import, ImportReport, State
 from ..api_route import PROJECT, WORKSPACE, ProjectCall, RouteCall, RouteList, WorkspaceCall
 from ..backend import MEMORY
@@ -122,12 +122,12 @@ async def cancel_import(call: RouteCall) -> None:
 
 @routes.post(PROJECT + "/csv", ProjectAction.WRITE)
 async def import_csv(call: ProjectCall, query: CsvOptions, body: BinaryBody) -> CsvImported:
-    """Add the rows of a CSV file of up to 8 MiB to a table, in one commit.
+    """Add the rows of a CSV file to a table, in one commit.
 
     The first line names the columns. Commas, semicolons and tabs can separate the cells. Rows without an id get a new
-    one. If any row is invalid, none is written, and the error names the lines.
+    one. If any row is invalid, none is written, and the error names the lines. By default, a file can have 8 MiB.
     """
-    return await call.project.import_csv(await body.read(MAX_FILE_BYTES), query)
+    return await call.project.import_csv(await body.read(call.server.settings.limits.csv_file), query)
 
 
 def _status(call: RouteCall, found: Import) -> ImportStatus:

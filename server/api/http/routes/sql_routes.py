@@ -13,7 +13,6 @@ from ....common.errors import Forbidden, MutationOutcomeUnknown, ShareliteError,
 from ....service.permissions import ProjectAction
 from ....sql import sql_requests
 from ....sql.sql_requests import BeginTransaction, FinishTransaction, Level
-from ....sql.transaction_lease import WRITING
 from .. import error_responses
 from ..api_route import PROJECT, ProjectCall, RouteList
 from ..request_body import JsonBody, MutationId, NonNegative, Tag
@@ -102,7 +101,8 @@ async def begin(call: ProjectCall, body: BeginTransaction = DEFAULT_BEGIN) -> Tr
     """Begin an interactive transaction."""
     begun = await call.sql.begin(body.mode, rate_limit_key(call.identity, call.request))
     call.created(f"/v1/projects/{call.project.id}/transactions/{begun.id}")
-    return TransactionInfo(begun.id, begun.version, WRITING.idle, WRITING.total)
+    limits = call.server.settings.limits
+    return TransactionInfo(begun.id, begun.version, limits.write_idle_seconds, limits.write_transaction_seconds)
 
 
 @routes.post(TRANSACTION + "/sql", ProjectAction.QUERY)
