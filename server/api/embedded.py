@@ -34,43 +34,12 @@ from ..webhooks.webhook_events import EVENT_TYPES, EventType
 from ..webhooks.webhook_sender import DeliveryResult
 from .embedded_forwarding import on_leader
 from .http.request_body import NonNegative, PageSize
+from .http.routes.project_routes import ProjectDetails
 from .http.routes.sharing_routes import CreatedLink, LinkInfo, MemberInfo, Role
 from .http.routes.webhook_routes import CreatedWebhook, WebhookInfo
 from .http.routes.workspace_routes import WorkspaceInfo, WorkspaceUpdate
 
 APPLICATION = Identity("application", admin=True)
-
-
-class ProjectDetails(Struct, frozen=True):
-    """A project as in the HTTP API, without what needs its files. `created`: milliseconds since 1970. `role`: yours."""
-
-    id: str
-    workspace: str
-    title: str
-    name: str | None
-    meta: dict[str, Any]
-    contract: str | None
-    public: bool | str
-    created: int
-    by: str | None
-    role: str | None
-
-    @staticmethod
-    def of(project: ProjectAccess) -> ProjectDetails:
-        record = project.record
-        grant = project.grant
-        return ProjectDetails(
-            id=record.id,
-            workspace=record.workspace,
-            title=record.shown_title,
-            name=record.name,
-            meta=msgspec.json.decode(record.meta) if project.sees_everything else {},
-            contract=record.contract,
-            public=record.public,
-            created=record.created,
-            by=record.by if project.is_listed and project.sees_everything else None,
-            role=None if grant is None else grant.role.name,
-        )
 
 
 class ProjectDetailsPage(Struct, frozen=True):

@@ -31,13 +31,8 @@ PROJECTS_PER_REQUEST = 20
 routes = RouteList()
 
 
-class ProjectInfo(Struct):
-    """A project. `title`: its name if it has no title of its own; `size`: bytes; `created`, `updated`: milliseconds
-    since 1970; `connections`, `users`: open websockets and whose they are; `problem`: why the project is unreadable.
-    `outdated`: it uses an older version of its contract; `sharelite contract push` shows why. `member`: you are a
-    member, and can leave it. `names`: the display names of `by` and `users`, as far as they are known. With a link, or
-    because the project is public, you do not get `by`, `users` and `names`. With a role that hides something, you also
-    get no `meta`, `connections`, `version`, `size` and `updated`."""
+class ProjectDetails(Struct, frozen=True):
+    """What the catalog has about a project. `created`: milliseconds since 1970. `role`: yours."""
 
     id: str
     workspace: str
@@ -49,6 +44,33 @@ class ProjectInfo(Struct):
     created: int
     by: str | None
     role: str | None
+
+    @staticmethod
+    def of(project: ProjectAccess) -> ProjectDetails:
+        record = project.record
+        grant = project.grant
+        return ProjectDetails(
+            id=record.id,
+            workspace=record.workspace,
+            title=record.shown_title,
+            name=record.name,
+            meta=msgspec.json.decode(record.meta) if project.sees_everything else {},
+            contract=record.contract,
+            public=record.public,
+            created=record.created,
+            by=record.by if project.is_listed and project.sees_everything else None,
+            role=None if grant is None else grant.role.name,
+        )
+
+
+class ProjectInfo(ProjectDetails, frozen=True):
+    """A project. `title`: its name if it has no title of its own; `size`: bytes; `created`, `updated`: milliseconds
+    since 1970; `connections`, `users`: open websockets and whose they are; `problem`: why the project is unreadable.
+    `outdated`: it uses an older version of its contract; `sharelite contract push` shows why. `member`: you are a
+    member, and can leave it. `names`: the display names of `by` and `users`, as far as they are known. With a link, or
+    because the project is public, you do not get `by`, `users` and `names`. With a role that hides something, you also
+    get no `meta`, `connections`, `version`, `size` and `updated`."""
+
     member: bool
     connections: int
     users: list[str]
@@ -281,22 +303,12 @@ async def _list(call: RouteCall, listing: ProjectListing) -> ProjectList:
 async def _info(call: RouteCall, project: ProjectAccess) -> ProjectInfo:
     """A project as the caller sees it. If its files are unreadable, it is listed with the problem."""
     record = project.record
-    grant = project.grant
     sees_everything = project.sees_everything
     is_listed = project.is_listed and sees_everything
     users = call.server.sockets.connected_users(record.id) if sees_everything else []
     named = [(record.by, project.creator_name), *users] if is_listed else []
     info = ProjectInfo(
-        id=record.id,
-        workspace=record.workspace,
-        title=record.shown_title,
-        name=record.name,
-        meta=msgspec.json.decode(record.meta) if sees_everything else {},
-        contract=record.contract,
-        public=record.public,
-        created=record.created,
-        by=record.by if is_listed else None,
-        role=None if grant is None else grant.role.name,
+        **asdict(ProjectDetails.of(project)),
         member=project.is_member,
         connections=len(users),
         users=sorted({user for user, _ in users}) if is_listed else [],
