@@ -120,6 +120,7 @@ class ProjectFolders(ABC):
         by: str,
         origin: tuple[Base, Path | Manifest] | None = None,
         source: MergeSource | None = None,
+        by_name: str | None = None,
     ) -> ProjectSummary:
         """Create the files of a new project, at version 1. `origin`: the base that its log starts from: a file, which
         is moved, or a snapshot whose chunks are stored here. `source`: the origin of a fork."""
@@ -134,9 +135,9 @@ class ProjectFolders(ABC):
             self._replicate_base(project, base.hash)
         with self._new_files(databases) as pipeline:
             if origin is None:
-                commit_first_version(pipeline, contract, by)
+                commit_first_version(pipeline, contract, by, by_name)
             else:
-                pipeline.start_from_base(contract, contract.document, origin[0], by, source)
+                pipeline.start_from_base(contract, contract.document, origin[0], by, source, by_name)
         self._files.sync_folder(databases.data_path.parent)
         size = origin[0].size if origin is not None and origin[0].snapshot else databases.size()
         return ProjectSummary(pipeline.position.version, size, pipeline.updated, contract.hash, contract.role_outlines)

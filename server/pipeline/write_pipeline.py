@@ -273,7 +273,13 @@ class WritePipeline:
         return BatchResult((Outcome("committed", commit.version),), commits)
 
     def start_from_base(
-        self, contract: Contract, document: dict[str, object], base: Base, by: str, source: MergeSource | None = None
+        self,
+        contract: Contract,
+        document: dict[str, object],
+        base: Base,
+        by: str,
+        source: MergeSource | None = None,
+        by_name: str | None = None,
     ) -> None:
         """Start a new project from an existing database, which must already be in the project's folder and synced.
 
@@ -282,8 +288,9 @@ class WritePipeline:
         """
         at = now()
         commit = Commit(
-            1, at, by, "import", (), contract=document, contract_hash=contract.hash, base=base, source=source
-        )
+            1, at, by, "import", (), contract=document, contract_hash=contract.hash, base=base, source=source,
+            by_name=by_name,
+        )  # fmt: skip
         entry = LogEntry(1, 0, at, (wire_format.encode_commit(commit, {}),), (), "base")
         self._commit(PreparedEntry(entry, tuple(encode(entry)), (commit,)))
         if not base.snapshot:

@@ -40,7 +40,7 @@ def create_translation(former: dict[str, Any], current: Contract, changes: Seque
     return Translation(old, current, follow_changes(old.tables, changes))
 
 
-def commit_first_version(pipeline: WritePipeline, contract: Contract, by: str) -> None:
+def commit_first_version(pipeline: WritePipeline, contract: Contract, by: str, by_name: str | None = None) -> None:
     """Commit the first version of a new project: its contract and singletons."""
     first: Sequence[Change] = singletons(contract)
-    pipeline.change_schema(schema_change(contract, create_steps(contract), {}), by, first=first)
+    pipeline.change_schema(schema_change(contract, create_steps(contract), {}), by, first=first, by_name=by_name)

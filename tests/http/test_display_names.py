@@ -60,6 +60,13 @@ def test_changes_of_tables_and_csv_imports_have_the_name(server: ServerThread) -
     assert [each["by_name"] for each in ada.do("GET", f"{path}/commits?after=1")["commits"]] == ["Ada", "Ada"]
 
 
+def test_the_first_commit_of_a_project_or_a_copy_has_the_name(server: ServerThread) -> None:  # H18
+    ada = Caller(server, "ada:acme:owner")
+    project = ada.create("acme")
+    for each in (project, ada.create("acme", **{"from": {"project": project}})):
+        assert [commit["by_name"] for commit in ada.do("GET", f"projects/{each}/history")["commits"]] == ["Ada"]
+
+
 def test_a_client_cannot_choose_its_name(server: ServerThread) -> None:  # H18
     ada = Caller(server, "ada:acme:owner")
     project = ada.create("acme")
