@@ -12,7 +12,7 @@ import msgspec
 from msgspec import Struct
 
 from ..common.errors import Damaged
-from ..common.names import DEFAULT_WORKSPACE
+from ..common.names import DEFAULT_WORKSPACE, with_workspace
 from ..storage.snapshots.manifest import CHUNK, Manifest
 
 FORMAT = 1
@@ -113,8 +113,7 @@ class BackupIndex(Struct, frozen=True):
     @property
     def label(self) -> str:
         """For lists and messages: the name or the title, after the workspace unless that is the default one."""
-        own = self.name or self.title or self.id
-        return own if self.workspace == DEFAULT_WORKSPACE else f"{self.workspace}/{own}"
+        return with_workspace(self.workspace, self.name or self.title or self.id)
 
     def object_names(self) -> set[str]:
         """Names of all objects of this project that must be kept, except chunks."""

@@ -16,6 +16,7 @@ from msgspec import Struct
 from ..catalog.project_folders import CATALOG_ID, RESTORE_FOLDER
 from ..common.errors import Damaged, ShareliteError
 from ..common.model import Operation
+from ..common.names import with_workspace
 from ..storage.files import Files
 from ..storage.object_store import ObjectNotFound, ObjectStore, in_parallel
 from .backup_layout import BackupIndex, decode, index_key
@@ -23,7 +24,7 @@ from .project_restorer import Progress, Restorer, Unrestorable
 from .restore_point import RestorePoint
 from .restored_catalog import change_catalog, newest_access, removed_webhooks
 
-READY = "SELECT id, coalesce(name, nullif(title, ''), id) FROM project WHERE state='ready' ORDER BY 2"
+READY = "SELECT id, workspace, coalesce(name, nullif(title, ''), id) FROM project WHERE state='ready' ORDER BY 2, 3"
 #: Projects restored in parallel, each with several requests.
 CONCURRENCY = 4
 
@@ -90,9 +91,10 @@ def restore_everything(
 
 
 def _restore(
-    backup: ObjectStore, files: Files, data: Path, project: tuple[str, str], point: RestorePoint
+    backup: ObjectStore, files: Files, data: Path, project: tuple[str, str, str], point: RestorePoint
 ) -> RestoreOutcome:
-    id, name = project
+    id, workspace, label = project
+    name = with_workspace(workspace, label)
     try:
         index = _read_index(backup, id)
     except ObjectNotFound:

@@ -52,6 +52,11 @@ def new_project_id(workspace: str) -> str:
     return hashlib.sha256(workspace.encode()).hexdigest()[:2] + secrets.token_hex(ID_DIGITS // 2 - 1)
 
 
+def with_workspace(workspace: str, label: str) -> str:
+    """For lists and messages that span workspaces. The default one is omitted, as in `split_project_name`."""
+    return label if workspace == DEFAULT_WORKSPACE else f"{workspace}/{label}"
+
+
 def split_project_name(name: str, default: str = DEFAULT_WORKSPACE) -> tuple[str, str]:
     """Workspace and name of `acme/Plan`. Without a slash, the workspace is `default`."""
     workspace, slash, rest = name.partition("/")

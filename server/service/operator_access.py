@@ -50,6 +50,7 @@ class BackupStatus(BackupProgress, kw_only=True):
 
 class RestoredProject(Struct):
     id: str
+    workspace: str
     name: str
     version: int
     replaced: bool
@@ -105,14 +106,14 @@ class OperatorAccess:
         """`project`: id, name or `workspace/name` in the backup."""
         restores = self._backup().restores
         record, done = await restores.restore_as_new(project, point, name, self._identity.user, with_members)
-        return RestoredProject(record.id, record.label, done.version, replaced=False)
+        return RestoredProject(record.id, record.workspace, record.label, done.version, replaced=False)
 
     async def restore_in_place(self, project: str, point: RestorePoint) -> RestoredProject:
         """`project`: id or name."""
         restores = self._backup().restores
         record = self._services.catalog.projects.resolve(project)
         done = await restores.restore_in_place(record, point)
-        return RestoredProject(record.id, record.label, done.version, replaced=True)
+        return RestoredProject(record.id, record.workspace, record.label, done.version, replaced=True)
 
     def _backup(self) -> Backup:
         """Raises NoBackup."""

@@ -175,6 +175,18 @@ def test_a_project_can_be_restored_as_a_new_one(server: ServerThread) -> None:  
     assert (missing.status_code, "the newest is 4" in missing.text) == (422, True)
 
 
+def test_restored_projects_are_named_with_their_workspace(tmp_path: Path) -> None:
+    kept = tmp_path / "kept"
+    with ServerThread(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP) as server:
+        project = server.http.post("/v1/workspaces/acme/projects", json={"name": "Plan"}).json()["id"]
+        wait_for_backup(open_backup(str(kept)), project, 1)
+        online = run("restore", "--url", server.url, "--project", "acme/Plan", "--as", "Copy")
+    everything = run("restore", tmp_path / "all", "--backup", kept)
+    one = run("restore", tmp_path / "one", "--backup", kept, "--project", "acme/Plan")
+    assert "restored acme/Copy at version 1" in online.output
+    assert all("restored acme/Plan at version 1" in each.output for each in (everything, one))
+
+
 def test_restoring_as_a_new_project_does_not_change_the_backup(tmp_path: Path) -> None:  # A3, A6
     kept = tmp_path / "kept"
     aside = tmp_path / "aside"

@@ -19,6 +19,7 @@ from ...backup.project_restorer import Progress, RestoreResult, find_project
 from ...backup.restore_all import RestoreOutcome, restore_everything
 from ...backup.restore_point import RestorePoint
 from ...backup.restore_service import RestoreRequest, RestoreService
+from ...common.names import with_workspace
 from ...storage.directory_lock import DirectoryLock
 from ...storage.files import Files
 from ...storage.folder_store import open_backup
@@ -117,7 +118,8 @@ def restore(
         }
         with RemoteServer(url or DEFAULT_URL, token) as server, Console(stderr=True).status("restoring"):
             restored = server.request("POST", "/v1/backup/restore", body, seconds=None)
-        click.echo(f"restored {restored['name']} at version {restored['version']} ({restored['id']})")
+        label = with_workspace(restored["workspace"], restored["name"])
+        click.echo(f"restored {label} at version {restored['version']} ({restored['id']})")
         return
     if address is None:
         raise click.UsageError("missing option --backup: the backup to restore from")
@@ -168,7 +170,8 @@ async def _restore_project(
         else:
             restores = RestoreService(backend.catalog, data, source, _skip_upload, lambda project: None)
             record, done = await restores.restore_as_new(project, point, name, "restore", with_members)
-        return RestoreOutcome(record.id, record.label, done.version, unreadable=done.unreadable)
+        label = with_workspace(record.workspace, record.label)
+        return RestoreOutcome(record.id, label, done.version, unreadable=done.unreadable)
 
 
 async def _skip_upload(project: str) -> None:
