@@ -1,4 +1,7 @@
-"""A workspace that does its worst within its quotas: writes, SQL, sockets, open projects, imports and shared text."""
+"""A workspace that does its worst within its quotas.
+
+It writes, runs SQL, keeps projects open, imports, types shared text, sends signals, lists, and sends denied requests.
+"""
 
 from __future__ import annotations
 
@@ -21,13 +24,17 @@ from tests.http.test_shared_text import typed
 from tests.unit.access.test_auth import HS256, signed
 
 from . import common
-from .raw import connect, new_client
+from .raw import AsyncWebSocket, connect, new_client, text_frame
 from .throughput import Writer
 
 #: Loops of each kind. The other open projects have one writer each, on a socket.
 TYPISTS = 8
 READERS = 16
 IMPORTERS = 2
+LISTERS = 4
+STRANGERS = 4
+#: Sockets of the shared texts that send signals, at half the rate that each one may have.
+SIGNALLERS = 50
 ENDLESS_SQL = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n"
 
 
@@ -71,7 +78,19 @@ async def do_the_worst(port: int, workspace: str) -> list[asyncio.Task[None]]:
     steps = [partial(_type, project) for project in texts]
     steps += [partial(_read, project) for project in projects[:READERS]]
     steps += [partial(_import, workspace, _database())] * IMPORTERS
-    return [asyncio.create_task(_repeat(step, client_for(port, workspace, str(n)))) for n, step in enumerate(steps)]
+    steps += [partial(_list, workspace)] * LISTERS + [_name_other_workspaces] * STRANGERS
+    sockets = [await connect(port, texts[n % TYPISTS], new_client(), token_for(workspace)) for n in range(SIGNALLERS)]
+    loops = [_repeat(step, client_for(port, workspace, str(n))) for n, step in enumerate(steps)]
+    return [asyncio.create_task(loop) for loop in (*loops, _signal(sockets))]
+
+
+async def _signal(sockets: list[AsyncWebSocket]) -> None:
+    signal = text_frame(json.dumps({"type": "signal", "topic": "cursor", "data": list(range(100))}).encode())
+    while True:
+        for each in sockets:
+            assert not each.closed.done(), "a socket was closed"
+            each.transport.write(signal)
+        await asyncio.sleep(2 / Limits().signals)
 
 
 async def _repeat(step: Callable[[httpx.AsyncClient], Awaitable[None]], http: httpx.AsyncClient) -> None:
@@ -87,6 +106,17 @@ async def _type(project: str, http: httpx.AsyncClient) -> None:
 async def _read(project: str, http: httpx.AsyncClient) -> None:
     response = await http.post(f"/projects/{project}/sql", json={"statements": [ENDLESS_SQL]})
     assert response.json()["error"]["code"] in ("over_budget", "unavailable"), response.text
+
+
+async def _list(workspace: str, http: httpx.AsyncClient) -> None:
+    response = await http.get(f"/workspaces/{workspace}/projects?limit=200&sort=title")
+    assert response.status_code in (200, 429), response.text
+
+
+async def _name_other_workspaces(http: httpx.AsyncClient) -> None:
+    for workspace in ("quiet", new_client()):
+        response = await http.get(f"/workspaces/{workspace}")
+        assert response.status_code in (403, 429), response.text
 
 
 async def _import(workspace: str, file: bytes, http: httpx.AsyncClient) -> None:
