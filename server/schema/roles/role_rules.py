@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from ...common.names import RESERVED_ROLES, is_role_name
 from ..contract_errors import ContractErrors, join
-from ..contract_table import Table
+from ..contract_table import ROWID, Table
 from ..tables.table_layout import is_updates_table
 from .conditions import ALWAYS, NEVER, READABLE, Condition, ConditionReader, Term, parameter_names
 
@@ -192,6 +192,8 @@ class _RoleReader:
             elif writes and rule.changeable is None and _is_required(table, name):
                 advice = "give it a default, or limit the role with `change`"
                 self._errors.add(where, f"{name} is required, so the role could not add rows without it; {advice}")
+        if table.key == (ROWID,) and len(rule.hidden) == len(table.properties):
+            self._errors.add(join(self._pointer, table.name, "hide"), "hides every property; hide the table instead")
         for path in self._changeable[table.name] or ():
             if table.name in self._role and "change" in self._role[table.name] and _covered(path, self._hidden):
                 self._errors.add(join(self._pointer, table.name, "change"), f"{path} is hidden from the role")

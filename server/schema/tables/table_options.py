@@ -240,7 +240,7 @@ class TableBuilder:
             foreign_key for foreign_key in foreign_keys if self._check_foreign_key(table, foreign_key, rows)
         ]
         self.tables[table.name] = replace(
-            table, foreign_keys=tuple(foreign_keys), indexes=_indexes(table, indexes, foreign_keys),
+            table, foreign_keys=tuple(foreign_keys), indexes=table_indexes(table, indexes, foreign_keys),
             fulltext=fulltext_columns(*search), spatial=spatial_columns(*search),
         )  # fmt: skip
 
@@ -414,7 +414,7 @@ def _as_list(option: Any) -> list[Any]:
     return option if isinstance(option, list) else [option]
 
 
-def _indexes(table: Table, requested: Iterable[Index], foreign_keys: Iterable[ForeignKey]) -> tuple[Index, ...]:
+def table_indexes(table: Table, requested: Iterable[Index], foreign_keys: Iterable[ForeignKey]) -> tuple[Index, ...]:
     """Name and deduplicate the indexes without a name, and index all referring columns. Without such an index, deleting
     a referenced row would scan the whole table.
 
