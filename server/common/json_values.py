@@ -63,6 +63,8 @@ def encode_value(value: Value, any_column: bool = True) -> Any:
         return value if -SAFE_INTEGER < value < SAFE_INTEGER else {"$i": str(value)}  # type: ignore[operator]
     if kind is float:
         return {"$r": value} if any_column and value.is_integer() else value  # type: ignore[union-attr]
+    if kind is bool:  # in the key of a rejected operation, before the contract has converted it
+        return value
     return {"$b": base64.b64encode(value).decode()}  # type: ignore[arg-type]
 
 

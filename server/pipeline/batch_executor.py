@@ -28,6 +28,7 @@ from ..common.model import (
 from ..processes.budget import Reservation, SizedCache
 from ..schema.contract import Contract
 from ..schema.evolution.edit_translation import Translation
+from ..schema.evolution.scope_translation import translate_in_scope
 from ..sql.statement_runner import StatementRunner
 from ..storage.project_databases import ProjectDatabases
 from ..sync import wire_format
@@ -201,7 +202,10 @@ class BatchExecutor:
             translate = self._translations(document, contract, changes[at:])
             TRANSLATIONS.put(key, translate, translate.memory_bytes)
         try:
-            return msgspec.structs.replace(mutation, body=translate(mutation.body))
+            if mutation.role is None and mutation.only is None:
+                return msgspec.structs.replace(mutation, body=translate(mutation.body))
+            edit, only = translate_in_scope(translate, mutation.body, mutation.role, mutation.only)
+            return msgspec.structs.replace(mutation, body=edit, only=only)
         except Rejected as rejected:
             return msgspec.structs.replace(mutation, rejection=under_older_contract(rejected.rejection()))
 

@@ -37,6 +37,7 @@ from ..common.model import (
     ValidationError,
 )
 from ..common.names import mutation_id
+from ..schema.roles.scope import MAX_SELECTION_BYTES
 
 #: Maximum number of operations in one mutation. Split larger ones into several mutations.
 MAX_OPERATIONS = 200_000
@@ -48,8 +49,8 @@ T = TypeVar("T")
 class DecodedPush(Struct):
     """A push after the first decoding step.
 
-    The raw fields are decoded later and hashed exactly as sent (empty if missing). `acked` can differ between retries
-    and is not part of the hash.
+    The raw fields are decoded later and hashed exactly as sent (empty if missing). `acked`, `contract` and `only` can
+    differ between retries and are not part of the hash.
     """
 
     id: Any = None
@@ -62,6 +63,7 @@ class DecodedPush(Struct):
     tag: str | None = None
     call: str | None = None
     args: Raw = Raw()
+    only: Raw = Raw()
 
 
 class _PushId(Struct):
@@ -90,9 +92,12 @@ def decode_push(raw: bytes | str, user: str, user_name: str | None = None) -> Mu
         if push.tag is not None and len(push.tag) > 256:
             raise Rejected("invalid", "tag: at most 256 characters")
         body = _decode_body(push)
+        only = _decode_selection(push) if push.only else None
     except Rejected as rejected:
         return Mutation(user, Edit(()), id, push.contract, None, body_hash, rejected.rejection(), acked=acked)
-    return Mutation(user, body, id, push.contract, push.tag, body_hash, size=len(raw), acked=acked, user_name=user_name)
+    return Mutation(
+        user, body, id, push.contract, push.tag, body_hash, size=len(raw), only=only, acked=acked, user_name=user_name
+    )
 
 
 def decode_push_id(raw: str) -> MutationId | None:
@@ -143,6 +148,17 @@ def _decode_body(push: DecodedPush) -> Edit | FunctionCall:
     operations = _decode_items(push.changes, "changes", _operation)
     expectations = _decode_items(push.expect, "expect", _expectation) if bytes(push.expect) else ()
     return Edit(operations, expectations, "skip" if push.missing == "skip" else "reject", push.triggers)
+
+
+def _decode_selection(push: DecodedPush) -> str | None:
+    """The dry run reads the JSON, because it needs the contract for that."""
+    if len(push.only) > MAX_SELECTION_BYTES:
+        raise Rejected("invalid", f"only: has more than {MAX_SELECTION_BYTES:,} bytes")
+    if _decode_field(push.only, "only") is None:
+        return None
+    if push.call is not None:
+        raise Rejected("invalid", "only: a selection applies to row operations; call the function without it")
+    return bytes(push.only).decode()
 
 
 class _Item:

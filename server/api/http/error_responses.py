@@ -22,6 +22,7 @@ STATUS = {
     "unauthenticated": 401,
     "forbidden": 403,
     "foreign_client": 403,
+    "outside_selection": 403,
     "not_found": 404,
     "unknown_function": 404,
     "method_not_allowed": 405,

@@ -36,9 +36,9 @@ class Translation:
     """
 
     def __init__(self, old: Contract, new: Contract, names: NameChanges) -> None:
-        self._old = old
-        self._new = new
-        self._renames = Renames(old.tables, new.tables, names)
+        self.old = old
+        self.new = new
+        self.renames = Renames(old.tables, new.tables, names)
         self._compared = cache(self._compare_table)
         self.memory_bytes = old.memory_bytes + new.memory_bytes
 
@@ -75,14 +75,14 @@ class Translation:
 
     def _table(self, name: str) -> TableChanges | None:
         """None if the table has not changed, or if the earlier contract does not have it either."""
-        return self._compared(name) if name in self._old.tables else None  # the cache must not keep unknown names
+        return self._compared(name) if name in self.old.tables else None  # the cache must not keep unknown names
 
     def _compare_table(self, name: str) -> TableChanges | None:
-        if (now := self._renames.tables.get(name)) is None:
-            return TableChanges(self._old.tables[name], None, {})
-        table = TableChanges(self._renames.earlier[now], self._new.tables[now], self._renames.stored[name])
+        if (now := self.renames.tables.get(name)) is None:
+            return TableChanges(self.old.tables[name], None, {})
+        table = TableChanges(self.renames.earlier[now], self.new.tables[now], self.renames.stored[name])
         differences = (table.error, table.dropped, table.retyped, table.defaults, table.added)
-        return table if self._renames.is_moved(name) or any(differences) else None
+        return table if self.renames.is_moved(name) or any(differences) else None
 
 
 def with_row_changes(old: Contract, new: Contract, names: NameChanges) -> NameChanges:

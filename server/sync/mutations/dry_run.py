@@ -2,13 +2,14 @@
 
 Each mutation runs in a savepoint. Change capture records what it did; then deferred foreign keys, the contract and list
 lengths are checked on the resulting rows. A mutation that fails is rolled back to its savepoint and rejected; the
-others continue.
+others continue. An edit with a role of the contract or with a selection also passes `scope_check.py`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import nullcontext
+from functools import lru_cache, partial
 from typing import NamedTuple
 
 import apsw
@@ -41,11 +42,15 @@ from .commit_limits import MAX_BYTES, check_commit_limits
 from .function_transaction import Caller, Runner, Transaction, run_sql
 from .row_checks import RowChecks
 from .row_operations import RowOperations
+from .scope_check import ScopeCheck, bind_write_scope
+from .scope_rejections import without_hidden
 from .server_functions import ServerFunction
 from .touched_rows import TouchedRows, changes_between
 
 #: Maximum number of rows that a rollback may leave out.
 MAX_SKIPPED = 1000
+#: Scopes that stay bound between mutations.
+CACHED_SCOPES = 32
 LIMIT_CODES = ("over_budget", "too_large")
 
 
@@ -100,6 +105,7 @@ class DryRun:
         self._changed_in_batch: set[tuple[str, Key]] = set()
         self._operations = RowOperations(connection, contract, self._touched_since)
         self._checks = RowChecks(connection, contract, self._shapes)
+        self._bind_scope = lru_cache(CACHED_SCOPES)(partial(bind_write_scope, contract))
         self._affected = _affected_tables(self._shapes, contract)
         self._seq = 0
         self._changes: list[Change] = []
@@ -263,13 +269,15 @@ class DryRun:
         body = mutation.body
         is_current = mutation.contract is None
         try:
-            skipped, results = self._execute(mutation)
-            # Most mutations are one update of one row. Its captured change is then complete.
-            plain = type(body) is Edit and len(body.operations) == 1 and not self._has_triggers
-            is_single_update = plain and len(self._changes) == 1 and self._changes[0].op == "u"
-            changes = self._checked_changes(start, is_single_update)
-            if mutation.role is not None:
-                raise Rejected("forbidden", "roles of the contract cannot write yet")
+            if mutation.role is None and mutation.only is None:
+                skipped, results = self._execute(mutation)
+                # Most mutations are one update of one row. Its captured change is then complete.
+                plain = type(body) is Edit and len(body.operations) == 1 and not self._has_triggers
+                is_single_update = plain and len(self._changes) == 1 and self._changes[0].op == "u"
+                changes = self._checked_changes(start, is_single_update)
+            else:
+                results = None
+                skipped, changes = self._edit_in_scope(mutation, start)
         except (Rejected, UnicodeDecodeError) as problem:
             rejection = _as_rejected(problem).rejection()
             if not self._connection.in_transaction:
@@ -287,23 +295,51 @@ class DryRun:
         self._checks.check_foreign_keys(self._changes)
         changes = self._changes
         if not (is_single_update and self._checks.load_single_update(changes[0])):
-            touched = TouchedRows(changes)
-            if not self._checks.load_touched(touched):
-                # SQLite reports some changes out of order, for example if a cascade changes a key in its own table.
-                changes = self._derive_changes([(table, key) for table, key, _ in touched], start)
+            changes = self._load_changes(start)
         size = check_commit_limits(changes)
         self._checks.check_rows(changes)
         self._batch_bytes += size
         return changes
 
+    def _load_changes(self, start: int) -> list[Change]:
+        """Load the touched rows for the checks, and return changes that describe them exactly."""
+        touched = TouchedRows(self._changes)
+        if self._checks.load_touched(touched):
+            return self._changes
+        # SQLite reports some changes out of order, for example if a cascade changes a key in its own table.
+        return self._derive_changes([(table, key) for table, key, _ in touched], start)
+
+    def _edit_in_scope(self, mutation: Mutation, start: int) -> tuple[list[tuple[str, Key]], list[Change]]:
+        """Run and check an edit with a role or a selection. Returns the skipped rows and the changes."""
+        edit = mutation.body
+        assert isinstance(edit, Edit), "only edits get a role or a selection"
+        bound = self._bind_scope(mutation.role, mutation.user, mutation.only)
+        check = ScopeCheck(self._connection, bound, self._touched_since)
+        check.check_request(edit, self._has_triggers)
+        skipped = self._edit(edit, check)
+        # Reported after the scope's check, which treats references to hidden and to missing rows alike.
+        dangling: Rejected | None = None
+        try:
+            self._checks.check_foreign_keys(self._changes)
+        except Rejected as rejected:
+            dangling = rejected
+        changes = self._load_changes(start)
+        check.check_changes(changes)
+        try:
+            if dangling is not None:
+                raise dangling
+            size = check_commit_limits(changes)
+            self._checks.check_rows(changes)
+        except Rejected as rejected:
+            raise (without_hidden(rejected, check.scope, check.named) if check.hides else rejected) from None
+        self._batch_bytes += size
+        return skipped, changes
+
     def _execute(self, mutation: Mutation) -> tuple[list[tuple[str, Key]], tuple[Result, ...] | None]:
         """Execute the mutation. Returns the skipped rows, and the results of its SQL statements if requested."""
         body = mutation.body
         if isinstance(body, Edit):
-            with (
-                nullcontext() if body.triggers or not self._has_triggers else without_stored_triggers(self._connection)
-            ):
-                return self._edit(body), None
+            return self._edit(body, self._operations), None
         if isinstance(body, Sql):
             results = run_sql(self._runner, body, self._collect_changes)
             return [], results if body.answered else None
@@ -318,16 +354,20 @@ class DryRun:
         )
         return [], None
 
-    def _edit(self, edit: Edit) -> list[tuple[str, Key]]:
-        with self._runner.guard if self._has_triggers else nullcontext():
+    def _edit(self, edit: Edit, operations: RowOperations) -> list[tuple[str, Key]]:
+        with (
+            nullcontext() if edit.triggers or not self._has_triggers else without_stored_triggers(self._connection),
+            self._runner.guard if self._has_triggers else nullcontext(),
+        ):
             try:
-                return self._operations.run(edit, self._collect_changes)
+                return operations.run(edit, self._collect_changes)
             except apsw.InterruptError:
                 raise Rejected("over_budget", "the stored triggers of this mutation exceed the time limit") from None
             except TRIGGER_ERRORS as problem:
                 if not self._has_triggers:
                     raise
-                raise Rejected("failed", f"a stored trigger failed: {problem}") from None
+                detail = "" if operations.hides else f": {problem}"
+                raise Rejected("failed", f"a stored trigger failed{detail}") from None
 
     def _collect_changes(self) -> None:
         changes, self._seq = self._capture.changes_since(self._seq)

@@ -27,6 +27,23 @@ ROWS_PER_QUERY = 100
 MAX_DEPTH = 10_000
 
 
+class WrongLength(Rejected):
+    """A table, or the nested list of the row `key`, has too few or too many items."""
+
+    def __init__(self, table: str, key: Key | None, count: int | None, limit: str) -> None:
+        message = f"{table} would have {count} items; allowed are {limit}"
+        if count is None:
+            message = f"{table} must have {limit} items, including any that are hidden from you"
+        where = None if key is None else encode_key(key)
+        super().__init__("invalid", message, (ValidationError(message, table, where, "/" + table.rsplit(".", 1)[-1]),))
+        self.table = table
+        self._key = key
+        self._limit = limit
+
+    def without_count(self) -> WrongLength:
+        return WrongLength(self.table, self._key, None, self._limit)
+
+
 class TreeCheck:
     """Finds cycles in tables whose rows refer to a parent row in the same table (SPEC M13). Follows parents from
     touched rows to their roots, and visits each row only once."""
@@ -294,9 +311,5 @@ def dangling_condition(reference: Reference) -> str:
 
 
 def _check_length(count: int, minimum: int, maximum: int | None, table: str, key: Key | None) -> None:
-    if count >= minimum and (maximum is None or count <= maximum):
-        return
-    limit = f"at least {minimum}" if count < minimum else f"at most {maximum}"
-    where = None if key is None else encode_key(key)
-    message = f"{table} would have {count} items; allowed are {limit}"
-    raise Rejected("invalid", message, (ValidationError(message, table, where, "/" + table.rsplit(".", 1)[-1]),))
+    if count < minimum or (maximum is not None and count > maximum):
+        raise WrongLength(table, key, count, f"at least {minimum}" if count < minimum else f"at most {maximum}")

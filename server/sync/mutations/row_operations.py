@@ -12,6 +12,7 @@ from ...common.sql_syntax import quoted
 from ...common.sqlite_errors import constraint_code
 from ...schema.contract import Contract
 from ...schema.contract_table import Table
+from ...schema.roles.unknown_names import unknown_table
 from ..log.apply_changes import same_value
 from ..wire_format import encode_key
 from . import row_sql
@@ -21,9 +22,13 @@ TouchedSince = Callable[[str, Key, int], bool]
 
 
 class RowOperations:
-    """Runs row operations and checks their preconditions."""
+    """Runs row operations and checks their preconditions. `hides`: the user's role hides something, so rejections do
+    not quote SQLite, whose messages name columns and come from stored triggers."""
 
-    def __init__(self, connection: apsw.Connection, contract: Contract, touched_since: TouchedSince) -> None:
+    def __init__(
+        self, connection: apsw.Connection, contract: Contract, touched_since: TouchedSince, hides: bool = False
+    ) -> None:
+        self.hides = hides
         self._connection = connection
         self._contract = contract
         self._touched_since = touched_since
@@ -98,7 +103,7 @@ class RowOperations:
                 return self._update(table, key, row)
             self._insert(table, key, row, operation)
         except apsw.ConstraintError as problem:
-            raise _constraint_rejection(problem, operation) from None
+            raise _constraint_rejection(problem, operation, self.hides) from None
         except apsw.TooBigError:
             raise _rejection("too_large", operation, "the row would be larger than 64 MiB") from None
         return True
@@ -106,9 +111,7 @@ class RowOperations:
     def table(self, name: str) -> Table:
         table = self._contract.tables.get(name)
         if table is None:
-            raise Rejected(
-                "invalid", f"there is no table {name!r} in the contract", (ValidationError("unknown table", name),)
-            )
+            raise unknown_table(name)
         return table
 
     def _update(self, table: Table, key: Key, row: Row) -> bool:
@@ -156,7 +159,7 @@ class RowOperations:
             holds = found is not None and all(map(same_value, found, expected.values()))
         if not holds:
             error = ValidationError(f"the expectation {expectation.kind!r} is not met", table.name, encode_key(key))
-            raise Rejected("conflict", f"{table.name} {_abbreviate(key)}: another client has changed the row", (error,))
+            raise Rejected("conflict", f"{table.name} {abbreviate(key)}: another client has changed the row", (error,))
 
     def read(self, table: Table, key: Key, columns: tuple[str, ...]) -> tuple[Value, ...] | None:
         sql = row_sql.select(table.name, table.key, columns)
@@ -164,21 +167,22 @@ class RowOperations:
         return row if row is None or columns else ()
 
 
-def _constraint_rejection(problem: apsw.ConstraintError, operation: Operation) -> Rejected:
+def _constraint_rejection(problem: apsw.ConstraintError, operation: Operation, hides: bool) -> Rejected:
     code = constraint_code(problem)
+    detail = "" if hides else f" ({problem})"
     why = {
         "exists": "a row with this key already exists",
-        "unique": f"another row has the same unique value ({problem})",
-        "reference": f"another row refers to this one ({problem})",
-    }.get(code, str(problem))
+        "unique": f"another row has the same unique value{detail}",
+        "reference": f"another row refers to this one{detail}",
+    }.get(code, "a stored trigger rejected the change" if hides else str(problem))
     return _rejection(code, operation, why)
 
 
 def _rejection(code: str, operation: Operation, why: str) -> Rejected:
     error = ValidationError(why, operation.table, encode_key(operation.key))
-    return Rejected(code, f"{operation.table} {_abbreviate(operation.key)}: {why}", (error,))
+    return Rejected(code, f"{operation.table} {abbreviate(operation.key)}: {why}", (error,))
 
 
-def _abbreviate(key: Key) -> str:
+def abbreviate(key: Key) -> str:
     text = ", ".join(map(repr, key))
     return text if len(text) <= 80 else text[:77] + "..."

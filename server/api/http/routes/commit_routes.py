@@ -35,6 +35,7 @@ class Push(Struct):
     `acked`: you have received all answers up to this counter. `missing`: whether an update of a missing row rejects the
     mutation. `triggers`: whether stored triggers run; only owners can disable them. `contract`: the hash of the
     contract that you wrote it for, optionally with `@` and the `version` of the last of its `changes` (0 without any).
+    `only`: your selection, as for `/db`; the row operations can change only its rows.
     """
 
     id: MutationId | None = None
@@ -47,6 +48,7 @@ class Push(Struct):
     tag: Tag | None = None
     call: str | None = None
     args: dict[str, Any] | UnsetType = UNSET
+    only: dict[str, Any] | None = None
 
 
 class PushResult(Struct, omit_defaults=True):
