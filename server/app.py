@@ -73,6 +73,7 @@ from .storage.snapshots.snapshot_store import SnapshotStores
 from .sync.mutations.server_functions import DEFAULT_TIMEOUT_SECONDS, ServerFunction
 from .transfer.export_service import ExportService
 from .transfer.import_service import ImportService
+from .transfer.scope_files import ScopeFiles
 from .webhooks.webhook_service import WebhookService
 
 if TYPE_CHECKING:
@@ -308,13 +309,15 @@ class Sharelite(Starlette):
         data = self.settings.data
         imports = ImportService(catalog, files, data, workers, settings.limits)
         exports = ExportService(files, data, settings.limits)
+        scope_files = ScopeFiles(files, data, settings.limits)
         texts = TextCompaction(catalog)
         backup = None if settings.backup is None else self._backup(settings.backup, node)
         webhooks = stack.enter_context(closing(WebhookService(catalog, settings.webhooks, settings.limits)))
         authorizer = Authorizer(self._authenticate, catalog, settings.limits, settings.personal_workspaces)
         services = Services(
-            catalog, authorizer, self.metrics, signer, node, imports, exports, texts, backup, webhooks, settings.limits
-        )
+            catalog, authorizer, self.metrics, signer, node, imports, exports, scope_files, texts, backup, webhooks,
+            settings.limits,
+        )  # fmt: skip
         sockets = WebSockets(services, settings)
         backend = Backend(services, sockets, settings)
         catalog.on_access_change += [sockets.update_rights, backend.sql_sockets.update_rights, services.update_rights]
@@ -322,8 +325,9 @@ class Sharelite(Starlette):
         catalog.on_withdraw.append(backend.disconnect)
         node.links.handle(SqlForLeader, partial(answer_follower, services))
         node.links.handle(EmbeddedCall, partial(answer_embedded_call, partial(EmbeddedApi, lambda: services)))
-        for start in (imports.start, exports.start):
+        for start in (imports.start, exports.start, scope_files.start):
             await asyncio.get_running_loop().run_in_executor(workers.reads, start)
+        stack.push_async_callback(scope_files.close)
         stack.push_async_callback(exports.close)
         stack.push_async_callback(imports.close)
         imports.expire_regularly()

@@ -199,6 +199,11 @@ class TooLarge(ShareliteError):
         self.message = f"{what} has {size:,} bytes, the limit is {limit:,}"
 
 
+class ScopeTooLarge(TooLarge):
+    def __init__(self, why: str) -> None:
+        self.message = f"this part of the project {why}; select fewer rows with the option `only`"
+
+
 class Unauthenticated(ShareliteError):
     """All causes share one message, so that an attacker learns nothing from it."""
 

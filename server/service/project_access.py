@@ -263,10 +263,11 @@ class ProjectAccess:
         return hits
 
     async def contract(self, version: int | None) -> tuple[Contract, list[ContractChange]]:
-        """The contract of a version (None: the current one), and the changes that led to it."""
-        async with self.hold(ProjectAction.LOAD if version is None else ProjectAction.LIST_TABLES) as project:
+        """The whole contract of a version (None: the current one), and the changes that led to it."""
+        async with self.hold(ProjectAction.LIST_TABLES) as project:
             contract = await project.history.contract(version)
             changes = await project.history.contract_changes()
+            self.require(ProjectAction.LIST_TABLES)  # the new contract may hide something from the caller's role
         return contract, [change for change in changes if version is None or change.version <= version]
 
     async def tables(self, version: int | None) -> tuple[Contract, dict[str, int]]:

@@ -20,6 +20,7 @@ from ..replication.node import Node
 from ..storage.snapshots.signed_urls import Signer
 from ..transfer.export_service import ExportService
 from ..transfer.import_service import ImportService
+from ..transfer.scope_files import ScopeFiles
 from ..webhooks.webhook_service import WebhookService
 from .authorizer import Authorizer
 
@@ -43,6 +44,7 @@ class Services:
         node: Node,
         imports: ImportService,
         exports: ExportService,
+        scope_files: ScopeFiles,
         texts: TextCompaction,
         backup: Backup | None,
         webhooks: WebhookService,
@@ -55,6 +57,7 @@ class Services:
         self.node = node
         self.imports = imports
         self.exports = exports
+        self.scope_files = scope_files
         self.texts = texts
         self.backup = backup
         self.webhooks = webhooks

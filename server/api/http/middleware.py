@@ -46,8 +46,8 @@ PIECE_BYTES = 1 << 20
 #: Headers of every response, besides its request id.
 COMMON_HEADERS = ((b"x-content-type-options", b"nosniff"), (b"referrer-policy", b"same-origin"))
 EXPOSED_HEADERS = (
-    "accept-ranges, content-length, content-range, etag, location, retry-after, sharelite-epoch, sharelite-rights, "
-    "sharelite-version, x-request-id"
+    "accept-ranges, content-length, content-range, etag, location, retry-after, sharelite-epoch, sharelite-loaded, "
+    "sharelite-rights, sharelite-size, sharelite-version, x-request-id"
 )
 #: Snapshots are readable from pages of any origin, because their URL is sufficient.
 SNAPSHOTS = "/v1/snapshots/"

@@ -17,6 +17,7 @@ from ....common.model import ContractChange
 from ....common.names import DEFAULT_WORKSPACE, MAX_TITLE_CHARACTERS
 from ....schema.contract_inference import empty_contract
 from ....service.catalog_access import ProjectListing
+from ....service.load_access import LoadAccess
 from ....service.permissions import ProjectAction, ServerAction, WorkspaceAction, can_create_projects
 from ....service.project_access import ProjectAccess
 from ....service.workspace_access import ForkOrigin, WorkspaceAccess
@@ -269,10 +270,10 @@ async def delete_project(call: ProjectCall) -> None:
 async def get_contract(call: ProjectCall, query: VersionQuery) -> ProjectContract:
     """Get the contract of a project, or of an earlier version.
 
-    It may be older than the newest version of the contract with this name.
+    It may be older than the newest version of the contract with this name. A role that hides something gets only the
+    tables and properties that it may read, under the hash of the whole contract.
     """
-    contract, changes = await call.project.contract(query.version)
-    return ProjectContract(call.project.record.contract, contract.hash, contract.document, changes)
+    return ProjectContract(call.project.record.contract, *await LoadAccess(call.project).contract(query.version))
 
 
 @routes.get(PROJECT + "/tables", ProjectAction.LIST_TABLES)

@@ -12,28 +12,35 @@ import logging
 import re
 import time
 from collections.abc import Iterator
+from contextlib import AsyncExitStack
 from functools import partial
 from itertools import islice
 from typing import Annotated
 from urllib.parse import quote
 
-from msgspec import Meta, Struct, convert, field
+from msgspec import Meta, Struct, convert, field, to_builtins
 from starlette.datastructures import Headers
 from starlette.responses import Response
-from starlette.types import Receive, Scope, Send
+from starlette.types import Message, Receive, Scope, Send
 
+from ....access.roles import read_claim
 from ....common.errors import BadRequest, Damaged, NotFound
 from ....processes.request_threads import offload
+from ....schema.canonical_json import InvalidValue, parse
 from ....service.download_access import SignedAccess, SnapshotGone
+from ....service.load_access import LoadAccess, ViewAs
 from ....service.permissions import ProjectAction
 from ....storage.snapshots.byte_ranges import COMPRESSED, RangeResponse, evaluate, range_headers
 from ....storage.snapshots.chunk_store import ChunkStore
 from ....storage.snapshots.manifest import CHUNK, Snapshot
 from ....storage.snapshots.snapshot_store import Snapshots
+from ....sync.scopes.client_rights import ClientRights
+from ....transfer.scope_files import read_scope_file
 from .. import error_responses
 from ..api_route import PROJECT, ProjectCall, RouteList
 from ..gzip_encoding import ChunkCompressor, CompressedBody, accepts_gzip
 from ..request_body import VersionQuery
+from ..responses import Stream
 
 logger = logging.getLogger(__name__)
 FILE = re.compile(r"([0-9]{1,19})-([0-9a-f]{64})\.db\Z")
@@ -50,6 +57,8 @@ READ_AHEAD_CHUNKS = 8
 PIECES_PER_YIELD = 4
 #: Clients that take longer than this to read a piece are disconnected.
 PIECE_SECONDS = 60.0
+#: Proxies limit all headers of a response together, nginx to 4 KiB.
+MAX_RIGHTS_BYTES = 3 << 10
 routes = RouteList()
 
 
@@ -80,6 +89,16 @@ class SnapshotQuery(VersionQuery):
     """Without `version`: the newest snapshot. With `hash` too: exactly that snapshot, to renew its URL."""
 
     hash: Annotated[str, Meta(pattern="^[0-9a-f]{64}$")] | None = None
+
+
+class DatabaseQuery(VersionQuery):
+    """Without `version`: the current one. `only`: a JSON object with a condition for each table of which you need only
+    some rows. `role`, `user`: if you may read everything, get the file that this user gets with this role, which is a
+    name or a JSON object as in a token."""
+
+    only: str | None = None
+    role: str | None = None
+    user: Annotated[str, Meta(min_length=1, max_length=256)] | None = None
 
 
 class PagesQuery(Struct):
@@ -127,26 +146,71 @@ async def get_snapshot_file(call: ProjectCall) -> Annotated[Response, DATABASE]:
     return SnapshotResponse(store, downloads.chunks, snapshot, headers)
 
 
-@routes.get(PROJECT + "/db", ProjectAction.DOWNLOAD)
-async def get_database(call: ProjectCall, query: VersionQuery) -> Annotated[Response, DATABASE]:
-    """Download the database of a project, or a byte range of it.
+@routes.get(PROJECT + "/db", ProjectAction.LOAD)
+async def get_database(call: ProjectCall, query: DatabaseQuery) -> Annotated[Response, DATABASE]:
+    """Download the database of a project, or the part of it that your role may read and `only` selects.
 
-    The response header Sharelite-Version is the cursor at which the changefeed continues. Sharelite-Rights contains
-    your rights as in `welcome`.
+    The response header Sharelite-Version is the cursor at which the changefeed continues, and Sharelite-Size the size
+    without compression. Sharelite-Rights contains your rights as in `welcome`. A part also has Sharelite-Loaded, for
+    `hello`. Only the whole database has an ETag and byte ranges.
     """
-    downloads = call.downloads
-    snapshot = await downloads.database(query.version)
-    manifest = snapshot.manifest
-    role = call.project.require(ProjectAction.DOWNLOAD).role.name
-    record = call.project.record
-    headers = [
-        (b"cache-control", b"no-cache, no-transform" if downloads.is_public else b"private, no-cache, no-transform"),
-        (b"sharelite-version", str(manifest.version).encode()),
-        (b"sharelite-epoch", manifest.epoch.encode()),
-        (b"sharelite-rights", json.dumps({"user": call.identity.user, "role": role}).encode()),
-        (b"content-disposition", f"attachment; filename*=UTF-8''{quote(record.label, safe='')}.db".encode()),
-    ]
-    return SnapshotResponse(downloads.store(), downloads.chunks, snapshot, headers, call.server.compressor)
+    async with AsyncExitStack() as stack:
+        loaded = await LoadAccess(call.project, query.only, _view_as(query)).database(query.version, stack)
+        file = loaded.file
+        state = file.manifest if isinstance(file, Snapshot) else file
+        headers = {
+            "sharelite-version": str(state.version),
+            "sharelite-epoch": loaded.epoch,
+            "sharelite-size": str(state.size),
+            "sharelite-rights": _rights_header(loaded.rights),
+            "content-disposition": f"attachment; filename*=UTF-8''{quote(call.project.record.label, safe='')}.db",
+        }
+        if isinstance(file, Snapshot):
+            downloads = call.downloads
+            headers["cache-control"] = f"{'' if downloads.is_public else 'private, '}no-cache, no-transform"
+            raw = Headers(headers).raw
+            return SnapshotResponse(downloads.store(), downloads.chunks, file, raw, call.server.compressor)
+        is_compressed = accepts_gzip(call.request.headers)
+        headers |= {
+            "cache-control": "private, no-store, no-transform",
+            "accept-ranges": "none",
+            "content-encoding": "gzip" if is_compressed else "identity",
+            "content-length": str(file.compressed_size if is_compressed else file.size),
+            **({} if loaded.certificate is None else {"sharelite-loaded": loaded.certificate}),
+        }
+        return _ScopeResponse(read_scope_file(file, is_compressed), DATABASE, stack, headers)
+
+
+def _view_as(query: DatabaseQuery) -> ViewAs | None:
+    """Raises BadRequest."""
+    if query.role is None:
+        if query.user is not None:
+            raise BadRequest("query: user: also give the role of this user")
+        return None
+    try:
+        claim = parse(query.role) if query.role.startswith("{") else query.role
+        return ViewAs(read_claim(claim), query.user)
+    except (InvalidValue, ValueError) as problem:
+        raise BadRequest(f"query: role: {str(problem).removeprefix('role: ')}") from None
+
+
+def _rights_header(rights: ClientRights) -> str:
+    members = to_builtins(rights)
+    text = json.dumps(members, separators=(",", ":"))
+    if len(text) > MAX_RIGHTS_BYTES and members.pop("rules", None) is not None:
+        text = json.dumps(members | {"rules_omitted": True}, separators=(",", ":"))
+    return text.replace("\x7f", "\\u007f")
+
+
+class _ScopeResponse(Stream):
+    """Gives up on a client that does not read, because its file takes disk space."""
+
+    async def stream_response(self, send: Send) -> None:
+        async def send_in_time(message: Message) -> None:
+            async with asyncio.timeout(PIECE_SECONDS):
+                await send(message)
+
+        await super().stream_response(send_in_time)
 
 
 @routes.get(PROJECT + "/snapshot", ProjectAction.DOWNLOAD)
