@@ -39,6 +39,8 @@ class CatalogRows:
         self.on_change: list[Callable[[Change | None], None]] = []
         #: Commits that data.db lacks because the disk is full. Without them, a revoked link would keep working.
         self.unapplied: list[Change] = []
+        #: Increases with each change, so that a result derived from rows can be kept until then.
+        self.generation = 0
         self._own: Project | None = None
         self._version = 0
 
@@ -78,7 +80,7 @@ class CatalogRows:
 
         with _reporting_errors(readers):
             # Lists must work on a full disk, even if they are behind.
-            return await readers.run_cleanup(with_reader, threads=caller_threads.get())
+            return await readers.run_cleanup(with_reader, threads=caller_threads())
 
     def _on_commits(self) -> None:
         assert self._own is not None
@@ -92,6 +94,7 @@ class CatalogRows:
             self._report(change)
 
     def _report(self, change: Change | None) -> None:
+        self.generation += 1
         for listener in self.on_change:
             listener(change)
 

@@ -150,12 +150,13 @@ class LogFollower(ABC):
 
     def wake(self, project: str) -> None:
         """Note a change of a project."""
-        if self._is_active and self._may_have_work(project):
+        pending = self._pending.get(project)
+        if pending is not None and pending.first_change < inf:
+            pending.last_change = time.monotonic()  # this only postpones the run, which its timer finds out
+        elif self._is_active and self._may_have_work(project):
             pending = self._pending.setdefault(project, PendingRun())
-            pending.last_change = time.monotonic()
-            if pending.first_change == inf:  # later changes only postpone the run, which its timer finds out
-                pending.first_change = pending.last_change
-                self._plan(project)
+            pending.first_change = pending.last_change = time.monotonic()
+            self._plan(project)
 
     def request_run(self, project: str) -> None:
         """Run for a project as soon as it is its turn, even without a change."""

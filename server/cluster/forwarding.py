@@ -23,7 +23,7 @@ from ..common.errors import (
     TooLarge,
 )
 from ..common.model import Mutation, Outcome
-from ..processes.request_threads import offload, using_threads
+from ..processes.request_threads import UsingThreads, offload
 from . import mutation_codec
 from .cluster_replicator import ClusterReplicator
 from .node_links import INTERNAL, NodeLinks, RemoteError, Unreachable
@@ -211,7 +211,7 @@ class Forwarding:
             raise WrongNode
         try:
             async with self._hold(request.project) as project:
-                with using_threads(project.request_threads):
+                with UsingThreads(lambda: project.request_threads):
                     mutation = await offload_if_large(mutation_codec.decode, request.mutation, len(request.mutation))
                 return mutation_codec.encode(await asyncio.shield(project.submit(mutation)))
         except NotLeading:

@@ -38,7 +38,11 @@ class FairScheduler:
             asyncio.get_running_loop().call_soon(self._run_pass)
 
     async def wait_for_turn(self, project: str, workspace: str) -> None:
-        """Continue the calling task as a step of a later pass."""
+        """Continue the calling task as a step: at once if it is the only one in this pass, otherwise in a later one."""
+        if not self._scheduled:
+            self._scheduled = True  # so that the next caller in this pass waits
+            asyncio.get_running_loop().call_soon(self._run_pass)
+            return
         turn = asyncio.Event()
         self.run(project, turn.set, workspace)
         await turn.wait()

@@ -43,6 +43,7 @@ class SignedAccess(ProjectAccess):
     def __init__(self, services: Services, record: ProjectRecord, expires: int) -> None:
         super().__init__(services, ANONYMOUS_IDENTITY, record)
         self.expires = expires
+        self.is_guest = True
 
     @staticmethod
     async def verify(services: Services, project: str, file: str, signature: str) -> SignedAccess:

@@ -53,9 +53,8 @@ class FairShare:
     def memory(self) -> ByteBudget:
         return self._catalog.memory.of(self._workspace, self._is_guest)
 
-    @property
     def threads(self) -> Executor:
-        """For `using_threads`. Outsiders do not know each other, so none of them gets their whole part."""
+        """For `UsingThreads`. Outsiders do not know each other, so none of them gets their whole part."""
         threads = self._catalog.request_threads.of(self._workspace, self._is_guest)
         return threads.of(self._queue) if self._workspace == OUTSIDERS else threads
 

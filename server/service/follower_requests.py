@@ -7,7 +7,7 @@ from ..cluster.forwarding import WrongNode, offload_if_large
 from ..common.errors import ShareliteError
 from ..common.model import Rejection
 from ..processes.budget import Reservation
-from ..processes.request_threads import using_threads
+from ..processes.request_threads import UsingThreads
 from ..project.sql.interactive_transactions import InteractiveTransaction
 from ..project.sql.project_sql import StatementRejected
 from ..sql.sql_requests import SqlRequest
@@ -44,7 +44,7 @@ async def answer_follower(services: Services, follower: str, request: SqlForLead
             case RunStep():
                 transaction = None if step.transaction is None else sql.transaction(step.transaction)
                 memory = Reservation(access.memory, f"user {request.identity.user}")
-                with memory, using_threads(access.share.threads):
+                with memory, UsingThreads(access.share.threads):
                     memory.add(len(step.statements))
                     run = await offload_if_large(_decode, step, len(step.statements))
                     response = await (sql.run(run) if transaction is None else sql.run_in(transaction, run))

@@ -78,6 +78,8 @@ class ProjectAccess:
         #: As of the last check.
         self.record = record
         self._kept_open: Project | None = None
+        #: A request checks its rights about six times. The grant stays until the catalog or the identity changes.
+        self._granted: tuple[tuple[int, Identity, ProjectRecord], Grant | None] | None = None
         #: The last role of the contract that was looked up, for checks while the project is closed.
         self._known_role: tuple[GrantedRole, RoleOutline] | None = None
 
@@ -290,7 +292,10 @@ class ProjectAccess:
     @property
     def grant(self) -> Grant | None:
         """For `record`. None if the caller's own change has ended their access."""
-        return self.services.authorizer.grant(self.identity, self.record)
+        state = (self.services.catalog.rows.generation, self.identity, self.record)
+        if self._granted is None or self._granted[0] != state or self.identity.link is not None:  # links expire
+            self._granted = (state, self.services.authorizer.grant(self.identity, self.record))
+        return self._granted[1]
 
     @property
     def is_listed(self) -> bool:

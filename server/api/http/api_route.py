@@ -15,7 +15,7 @@ from starlette.types import Receive, Scope, Send
 from ...access.auth import ANONYMOUS_IDENTITY, Identity, rate_limit_key
 from ...common.errors import Forbidden, ShareliteError
 from ...common.names import DEFAULT_WORKSPACE
-from ...processes.request_threads import using_threads
+from ...processes.request_threads import UsingThreads
 from ...service.catalog_access import CatalogAccess
 from ...service.download_access import DownloadAccess
 from ...service.fair_share import FairShare
@@ -27,7 +27,7 @@ from ...service.project_access import ProjectAccess
 from ...service.sharing_access import SharingAccess
 from ...service.sql_access import SqlAccess
 from ...service.workspace_access import WorkspaceAccess
-from .backend import CLEANUP, MEMORY, Backend, backend
+from .backend import SHARE, Backend, backend
 from .error_responses import denial
 from .request_body import BinaryBody, JsonBody, query, read_json
 from .responses import json_response
@@ -169,16 +169,17 @@ class ApiRoute(Route):
                 share = call.project.share
             if self._takes_turns:
                 await share.wait_for_turn()
-            scope[MEMORY] = share.memory
-            scope[CLEANUP].enter_context(using_threads(share.threads))
-            response = await self._respond(call)
+            scope[SHARE] = share
+            with UsingThreads(share.threads):
+                response = await self._respond(call)
         except ShareliteError as problem:
             if share is None:  # without a turn, denied clients could send requests faster than all others
                 await FairShare.of_stranger(server.catalog, rate_limit_key(ANONYMOUS_IDENTITY, request)).wait_for_turn()
             if isinstance(problem, Forbidden):
                 raise denial(identity, problem) from None
             raise
-        await response(scope, receive, send)
+        with UsingThreads(share.threads):
+            await response(scope, receive, send)
 
     async def _respond(self, call: RouteCall) -> Response:
         request = call.request

@@ -29,8 +29,8 @@ IDENTITY = "sharelite.identity"
 #: Scope keys for the client's name in limits, once it is known, and for the ExitStack that ends with the request.
 CLIENT = "sharelite.client"
 CLEANUP = "sharelite.cleanup"
-#: Scope key for the part of the memory that a request uses, once its caller is known.
-MEMORY = "sharelite.memory"
+#: Scope key for the `FairShare` that a request uses, once its caller is known.
+SHARE = "sharelite.share"
 #: Consistency levels of reads, set by query or header.
 LEVELS: dict[str, ReadLevel] = {level: level for level in get_args(ReadLevel)}
 #: A signature in a query. Signatures contain no characters that need escaping.
@@ -123,7 +123,8 @@ class Backend:
         """An empty reservation that is released when the response has been sent."""
         client = request.scope.get(CLIENT) or rate_limit_key(request.scope.get(IDENTITY, ANONYMOUS_IDENTITY), request)
         cleanup: ExitStack = request.scope[CLEANUP]
-        return cleanup.enter_context(Reservation(request.scope.get(MEMORY, self.catalog.memory), client))
+        share: FairShare | None = request.scope.get(SHARE)
+        return cleanup.enter_context(Reservation(self.catalog.memory if share is None else share.memory, client))
 
     def charge(self, request: Request, identity: Identity, requests: float) -> None:
         """Count a request of a client; an expensive one counts several times. Raises RateLimited."""

@@ -21,7 +21,7 @@ from ...cluster.forwarding import WrongNode
 from ...common.errors import ShareliteError, TooLarge
 from ...replication.forwarded_requests import ForwardedRequest, ForwardedResponse, forward_to_leader
 from . import error_responses, request_body
-from .backend import IDENTITY, MEMORY, Backend
+from .backend import IDENTITY, SHARE, Backend
 
 if TYPE_CHECKING:
     from ...replication.node import Node
@@ -72,7 +72,7 @@ async def _forward(request: Request, path: str, server: Backend, node: Node) -> 
     """The response of the leader. If the body is too large to forward, the client is redirected there (RFC 9110 section
     15.4.8). Raises HttpError if the body arrives too slowly."""
     identity = await server.identity(request)
-    request.scope[MEMORY] = server.share(request, identity).memory  # only the leader checks the caller's access
+    request.scope[SHARE] = server.share(request, identity)  # only the leader checks the caller's access
     body = None
     if int(request.headers.get("content-length", "0") or 0) <= MAX_BODY:
         with suppress(TooLarge):

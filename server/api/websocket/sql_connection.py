@@ -21,7 +21,7 @@ from ...common.errors import BadRequest, RateLimited, ShareliteError, Unauthenti
 from ...common.json_values import decoded_size
 from ...config import Settings
 from ...processes.budget import Reservation
-from ...processes.request_threads import offload, using_threads
+from ...processes.request_threads import UsingThreads, offload
 from ...project.sql.project_sql import ResponseEnd, StatementRejected
 from ...service.fair_share import FairShare
 from ...service.permissions import ProjectAction
@@ -204,7 +204,7 @@ class SqlConnection:
     async def _process_messages(self) -> None:
         try:
             session = await self._handshake()
-            with using_threads(self._share.threads):
+            with UsingThreads(self._share.threads):
                 while True:
                     await self._handle_message(session, await self._next_request(session))
         except ShareliteError as problem:

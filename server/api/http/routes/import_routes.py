@@ -7,11 +7,12 @@ from typing import Annotated
 
 from msgspec import UNSET, Meta, Struct, UnsetType
 
+from ....service.fair_share import FairShare
 from ....service.permissions import ProjectAction, ServerAction, WorkspaceAction
 from ....transfer.csv.csv_import import CsvImported, CsvOptions
 from ....transfer.import_service import Import, ImportReport, State
 from ..api_route import PROJECT, WORKSPACE, ProjectCall, RouteCall, RouteList, WorkspaceCall
-from ..backend import MEMORY
+from ..backend import SHARE
 from ..request_body import BinaryBody, NonNegative
 from .project_routes import ProjectDescription
 
@@ -98,7 +99,7 @@ async def upload_piece(call: RouteCall, query: PieceQuery, body: BinaryBody) -> 
     A piece at the wrong offset is a conflict; get the import to find the offset at which to continue.
     """
     found = call.catalog.find_import(call.request.path_params["import_id"])
-    call.request.scope[MEMORY] = call.server.catalog.memory.of(found.settings.workspace)
+    call.request.scope[SHARE] = FairShare(call.server.catalog, found.settings.workspace)
     piece = await body.read(call.server.settings.limits.piece)
     return _status(call, await call.catalog.append_to_import(found.id, query.offset, piece))
 
