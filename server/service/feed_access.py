@@ -6,12 +6,14 @@ import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import AsyncExitStack
 
-from ..common.errors import CursorGone, Restoring, Unavailable
+from ..common.errors import BadRequest, CursorGone, Restoring, Unavailable
 from ..common.model import EncodedCommit
 from ..processes.budget import Reservation
 from ..project.project import Project
-from .permissions import ProjectAction, ProjectRights
+from ..sync.sessions.session_actions import SessionRights
+from .permissions import ProjectAction
 from .project_access import ProjectAccess
+from .scope_access import ScopeAccess
 
 PAGE_COMMITS = 100
 
@@ -45,11 +47,40 @@ class FeedAccess:
             return gone
         return None
 
-    def admit(self, project: Project) -> ProjectRights:
-        """The rights with which a live session starts; it applies them to its mutations with `authorize_mutation`. Also
-        raises as `Catalog.require_available`."""
+    def admit(
+        self, project: Project, only: str | None, loaded: str | None, cursor: int | None
+    ) -> tuple[SessionRights, CursorGone | None]:
+        """Like `session_rights`, for a session that starts. It also needs the scope that its client has `loaded`, and
+        a cursor that is not before that (SPEC P35). Also raises as `Catalog.require_available`."""
         self._services.catalog.require_available(project)
-        return self._access.require(ProjectAction.LISTEN)
+        rights, gone = self.session_rights(project, only)
+        if gone is not None:
+            return rights, gone
+        if rights.scope is None:
+            return rights, None if loaded is None else CursorGone("the client has only a part of the project")
+        first = ScopeAccess(self._access, only).loaded_version(loaded, project.epoch, rights.scope)
+        if first is None:
+            return rights, CursorGone("`loaded` is missing, or is for another user, role or selection")
+        is_early = first > (project.version if cursor is None else cursor)
+        return rights, CursorGone(f"the scope was loaded at version {first}, after the cursor") if is_early else None
+
+    def session_rights(
+        self, project: Project, only: str | None, known: SessionRights | None = None
+    ) -> tuple[SessionRights, CursorGone | None]:
+        """The current rights of a live session, which applies them to its mutations with `authorize_mutation`.
+
+        A selection that does not fit the contract or the role, perhaps since they have changed, is left out. The
+        second result then says why the client must load again. `known`: an earlier result for this user and selection.
+        """
+        granted = self._access.require(ProjectAction.LISTEN)
+        if known and known.scope and known.scope.contract is project.contract and known.role == granted.role:
+            return known, None
+        try:
+            for_client, scope = ScopeAccess(self._access, only).current(project, ProjectAction.LISTEN)
+        except BadRequest as invalid:
+            return self.session_rights(project, None)[0], CursorGone(str(invalid))
+        part = None if scope is None or scope.is_whole else scope
+        return SessionRights(granted.role, granted.writes, for_client, part), None
 
     async def follow(self, after: int | None) -> AsyncGenerator[EncodedCommit]:
         """Yield every commit after a version (None: from now on) once and in order, and reopen the project if it stops.

@@ -30,7 +30,7 @@ class ProjectAction(Enum):
 
     VIEW = "any", "get its title; stop being a member"
     LOAD = "any", "get the contract and the rows of one's scope"
-    LISTEN = "reader", "receive the commits of one's scope, and presence"
+    LISTEN = "any", "receive the commits of one's scope, and presence"
     LIST_TABLES = "reader", "get its tables, and the contracts of earlier versions"
     QUERY = "reader", "read rows with SQL, and search"
     FOLLOW = "reader", "read whole commits"

@@ -201,7 +201,7 @@ def test_a_renewed_token_can_add_the_right_to_write(secured: ServerWithKeys) -> 
         ws.push("a", text="x")
         assert (ws.receive()["code"], ws.counter) == ("forbidden", 1)
         ws.send("auth", token=secured.make("ada", {project: "editor"}))
-        assert ws.receive() == {"type": "rights", "role": "editor", "edits": []}
+        assert ws.receive() == {"type": "rights", "user": "ada", "role": "editor"}
         ws.send("push", id=[ws.client, 2], acked=1, changes=[["i", "note", ["a"], {}]])
         assert ws.receive()["commits"][0]["by"] == "ada"
 
@@ -555,7 +555,7 @@ def test_a_client_cannot_claim_to_be_another_sender(tmp_path: Path) -> None:  # 
         project = server.public_project()
         with server.open(project) as owner, anonymous(server, project) as visitor:
             visitor.send("signal", topic="sharelite draft", data=1, by={"user": "root", "role": "owner"})
-            assert owner.receive()["by"] == {"user": "anonymous", "role": "reader"}
+            assert owner.receive()["by"] == {"user": "anonymous", "role": "reader", "can_edit": False}
 
 
 def test_access_lost_during_the_handshake_ends_the_connection(tmp_path: Path) -> None:  # P9

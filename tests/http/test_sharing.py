@@ -78,7 +78,7 @@ def test_a_new_role_reaches_an_open_socket_and_ends_a_write(
     transaction = bob.do("POST", f"projects/{project}/transactions", {"mode": "immediate"})["transaction"]
     with server.open(project, "bob") as live:
         share(ada, project, "member", "reader")
-        assert live.receive() == {"type": "rights", "role": "reader"}
+        assert live.receive() == {"type": "rights", "user": "bob", "role": "reader"}
         read = bob.send("POST", f"projects/{project}/transactions/{transaction}/sql", {"statements": ["SELECT 1"]})
         assert "your access to the project has changed" in read.text
 

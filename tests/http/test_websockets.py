@@ -25,7 +25,7 @@ from tests.support.pipeline_internals import PipelineInternals
 from tests.support.server_thread import TIMEOUT, LiveSocket, ServerThread
 
 #: Without keys, every client is an owner.
-LOCAL = {"user": "local", "role": "owner"}
+LOCAL = {"user": "local", "role": "owner", "can_edit": True}
 
 
 @pytest.fixture(scope="module")

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -17,14 +17,22 @@ from msgspec import Raw
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
 from ...access.auth import rate_limit_key
-from ...common.errors import CursorGone, MutationOutcomeUnknown, ShareliteError
+from ...common.errors import CursorGone, MutationOutcomeUnknown, PartlyHidden, ShareliteError
 from ...common.model import Outcome
 from ...service.download_access import DownloadAccess
 from ...service.feed_access import FeedAccess
 from ...service.permissions import ProjectAction
 from ...service.project_access import ProjectAccess
 from ...sync.sessions.client_session import ClientSession
-from ...sync.sessions.session_actions import AdmitMutation, Authenticate, CloseSession, Greeting, ReadLog, WakeSessions
+from ...sync.sessions.session_actions import (
+    AdmitMutation,
+    Authenticate,
+    CloseSession,
+    Greeting,
+    ReadLog,
+    SessionRights,
+    WakeSessions,
+)
 from ...sync.sessions.session_messages import Sender
 
 if TYPE_CHECKING:
@@ -48,7 +56,9 @@ class LiveConnection:
         #: Set when the client has been admitted.
         self.user = self.counted_as = ""
         self.user_name: str | None = None
+        #: Those of the last token and `hello` that the session has accepted.
         self._access: ProjectAccess | None = None
+        self._only: str | None = None
         self.task: asyncio.Task[object] | None = None
         self._sockets = sockets
         self._websocket = websocket
@@ -87,7 +97,7 @@ class LiveConnection:
     def tick(self, now: float) -> None:
         if type(self.session.tick(now)) is WakeSessions:
             self._wake_all()
-        if self.session.state == "closing":
+        if self.session.state == "closing" or self.session.is_behind:
             self.wake()
         if self._sending_since and now - self._sending_since > self._sockets.settings.limits.slow_seconds:
             self._sockets.metrics.sockets_closed.labels("slow").inc()
@@ -103,12 +113,19 @@ class LiveConnection:
         """Update the user's rights. The caller wakes the other clients, which may see a change of presence."""
         assert self._access is not None
         try:
-            rights = self._access.require(ProjectAction.LISTEN)
-            self.session.set_rights(rights.role, rights.writes)
+            self.session.set_rights(self._current_rights(self._access, self.session.rights))
         except ShareliteError as problem:
             self.session.goodbye(problem)
         self._reserve_client_id()
         self.wake()
+
+    def _current_rights(self, access: ProjectAccess, known: SessionRights | None = None) -> SessionRights:
+        """Resets a feed whose selection is no longer valid."""
+        assert self._project is not None
+        rights, gone = FeedAccess(access).session_rights(self._project, self._only, known)
+        if gone is not None and self.session.is_live:
+            self.session.reset(gone)
+        return rights
 
     def _reserve_client_id(self) -> None:
         """Apply the session's current rights to the reservation of its client id."""
@@ -184,14 +201,14 @@ class LiveConnection:
         session = self.session
         try:
             identity = await services.authorizer.identify(action.token, self._websocket)
-            self._access = access = await ProjectAccess.find(services, identity, self._id, ProjectAction.LISTEN)
+            access = await ProjectAccess.find(services, identity, self._id, ProjectAction.LISTEN)
             remaining = identity.remaining_seconds
             expires = None if remaining is None else self._loop.time() + remaining
             if action.after_hello:
                 await self._greet(access, expires)
             else:
-                rights = access.require(ProjectAction.LISTEN)
-                session.renew(identity.user, rights.role, rights.writes, expires)
+                session.renew(self._current_rights(access), expires)
+                self._access = access
                 self._reserve_client_id()
         except ShareliteError as problem:
             session.goodbye(problem)
@@ -206,28 +223,33 @@ class LiveConnection:
         project = self._project
         identity = access.identity
         feed = FeedAccess(access)
-        cursor_gone = await feed.resume(project, *self.session.requested_cursor)
-        snapshot = await DownloadAccess(access).describe_newest(self._websocket.scope.get("root_path", ""))
+        hello = self.session.hello
+        cursor_gone = await feed.resume(project, hello.cursor or 0, hello.digest)
+        snapshot = None
+        with suppress(PartlyHidden):
+            snapshot = await DownloadAccess(access).describe_newest(self._websocket.scope.get("root_path", ""))
         # Changes of the rights are sent only to clients in the room. From here on this client is one of them.
-        rights = feed.admit(project)
+        rights, scope_gone = feed.admit(project, hello.selection, hello.loaded, hello.cursor)
+        self._access = access
+        self._only = hello.selection
         if self._room is None:
-            sender = Sender(identity.user, rights.role.name, rights.writes, identity.name)
+            sender = Sender(identity.user, rights.role.name, rights.can_edit, identity.name)
             self._room = self._sockets.enter(self, project, sender, rate_limit_key(identity, self._websocket))
+        loads_whole = rights.scope is None and (hello.selection is None or scope_gone is None)
         self.session.greet(
             Greeting(
                 project=project.id,
                 epoch=project.epoch,
-                contract=self._room.contract(),
+                contract=self._room.contract(rights.scope),
                 contract_hash=project.contract.hash,
-                feed=project.feed,
+                changefeed=project.feed,
+                open_feed=partial(self._room.open_feed, self, rights),
                 presence=self._room.presence,
-                user=identity.user,
+                rights=rights,
                 user_name=identity.name,
-                role=rights.role,
-                can_edit=rights.writes,
                 expires=expires,
-                snapshot=Raw(msgspec.json.encode(snapshot)),
-                gone=cursor_gone,
+                snapshot=Raw(msgspec.json.encode(snapshot if loads_whole else None)),
+                gone=scope_gone or cursor_gone,
                 workspace=access.record.workspace,
             )
         )

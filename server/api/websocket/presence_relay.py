@@ -8,8 +8,7 @@ from msgspec import Struct
 
 from ...cluster.node_links import NodeLinks
 from ...cluster.node_messages import NodeMessage
-from ...sync.sessions.presence import PresenceForwarder
-from ...sync.sessions.session_messages import Sender
+from ...sync.sessions.presence import Peer, PresenceForwarder
 from .project_room import ProjectRoom
 
 
@@ -17,7 +16,7 @@ class ClientPresence(Struct, frozen=True):
     """`state`: JSON; None if the client has left."""
 
     client: str
-    by: Sender
+    by: Peer
     state: bytes | None
 
 
@@ -33,7 +32,7 @@ class RelaySignal(NodeMessage[None], frozen=True):
 
     project: str
     client: str
-    by: Sender
+    by: Peer
     topic: str
     data: bytes
 
@@ -99,8 +98,8 @@ class _NodeForwarder:
         self._links = links
         self._project = project
 
-    def presence(self, client: str, by: Sender, state: bytes | None) -> None:
+    def presence(self, client: str, by: Peer, state: bytes | None) -> None:
         self._links.notify_all(RelayPresence(self._project, [ClientPresence(client, by, state)]))
 
-    def signal(self, client: str, by: Sender, topic: str, data: bytes) -> None:
+    def signal(self, client: str, by: Peer, topic: str, data: bytes) -> None:
         self._links.notify_all(RelaySignal(self._project, client, by, topic, data))

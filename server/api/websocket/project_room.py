@@ -13,8 +13,13 @@ from msgspec import Raw
 from ...common.errors import ShareliteError
 from ...common.metrics import Metrics
 from ...config import Limits
+from ...project.scope_passes import ScopePasses
+from ...schema.roles.narrowed_contract import narrow_contract
+from ...schema.roles.scope import Scope
+from ...sync.scopes.scoped_feed import ScopedFeed
 from ...sync.sessions.client_session import ClientSession
 from ...sync.sessions.presence import Pacing, PresenceFeed, PresenceForwarder
+from ...sync.sessions.session_actions import SessionFeed, SessionRights, WholeFeed
 from ...sync.sessions.session_messages import Sender
 
 if TYPE_CHECKING:
@@ -49,14 +54,23 @@ class ProjectRoom:
         self._metrics = metrics
         self._loop = asyncio.get_running_loop()
         self._pacing = Pacing()
-        self._subscription = project.feed.subscribe(self.wake)
+        self._subscription = project.feed.subscribe(self._on_commits)
+        self._passes = ScopePasses(project)
+        #: The contract under which the rights of all connections were determined.
+        self._bound_contract = project.contract
+        #: The connections with a scoped feed, which commits wake only through that feed.
+        self._scoped: set[LiveConnection] = set()
+        #: The connections that the next pass wakes; None for all.
+        self._due: set[LiveConnection] | None = set()
         self._scheduled = False
         self._in_pass = False
         self._started = 0.0
         self._contract: tuple[str, Raw] = ("", Raw())
 
-    def contract(self) -> Raw:
-        """The contract as JSON, encoded once."""
+    def contract(self, scope: Scope | None) -> Raw:
+        """The contract of a scope as JSON. That of the whole project is encoded once."""
+        if scope is not None:
+            return Raw(narrow_contract(scope).text)
         contract = self.project.contract
         if self._contract[0] != contract.hash:
             self._contract = (contract.hash, Raw(msgspec.json.encode(contract.document)))
@@ -80,6 +94,21 @@ class ProjectRoom:
         self.reserve(session, sender)
         self.connections.add(connection)
 
+    def open_feed(self, connection: LiveConnection, rights: SessionRights, cursor: int) -> SessionFeed:
+        if rights.scope is None:
+            self._scoped.discard(connection)
+            return WholeFeed(self.project.feed)
+        self._scoped.add(connection)
+        wake = partial(self._wake_some, (connection,))
+        return ScopedFeed(self._passes.feeds, rights.scope, rights.for_client.user, cursor, wake)
+
+    def update_rights(self) -> None:
+        """Update the rights of all clients, who may also see a change of presence."""
+        self._bound_contract = self.project.contract
+        for connection in list(self.connections):
+            connection.update_rights()
+        self.wake()
+
     def reserve(self, session: ClientSession, sender: Sender) -> None:
         """Reserve a session's client id for its user while the user may edit. Call it when the rights change."""
         if self.presence.get(session.client) is not session:
@@ -91,6 +120,7 @@ class ProjectRoom:
 
     def leave(self, connection: LiveConnection) -> None:
         self.connections.discard(connection)
+        self._scoped.discard(connection)
         if self.presence.leave(connection.session):
             self.wake()
         if self.presence.get(connection.session.client) is None:
@@ -100,7 +130,29 @@ class ProjectRoom:
         self._subscription.close()
 
     def wake(self) -> None:
-        """Send new messages to all clients now, or after the pause that follows the last pass."""
+        """Send new messages to all clients."""
+        self._due = None
+        self._schedule()
+
+    def _on_commits(self) -> None:
+        """This runs before any sender sees the commits, so none is sent under the rules of an earlier contract."""
+        if self.project.contract is not self._bound_contract:
+            self.update_rights()
+        if not self._scoped:
+            self.wake()
+            return
+        if len(self._scoped) < len(self.connections):
+            self._wake_some(self.connections - self._scoped)
+        if self._passes.feeds.has_followers:
+            self._passes.start()
+
+    def _wake_some(self, connections: Iterable[LiveConnection]) -> None:
+        if self._due is not None:
+            self._due.update(connections)
+        self._schedule()
+
+    def _schedule(self) -> None:
+        """Start a pass now, or after the pause that follows the last one."""
         if self._scheduled:
             return
         self._scheduled = True
@@ -113,14 +165,15 @@ class ProjectRoom:
             self._loop.call_later(wait, self._start_pass)
 
     def _start_pass(self) -> None:
-        """Wake all senders. They run next, in this order, followed by `_finish_pass`."""
+        """Wake the senders that are due. They run next, in this order, followed by `_finish_pass`."""
         self._scheduled = False
         self._in_pass = True
         self._started = self._loop.time()
         shares = self.project.scheduler
         project = self.project.id
         workspace = self.project.workspace
-        connections = list(self.connections)
+        connections = list(self.connections if self._due is None else self._due)
+        self._due = set()
         _wake(connections[:CLIENTS_PER_ITERATION])
         if len(connections) <= CLIENTS_PER_ITERATION:
             self._loop.call_soon(self._finish_pass)
@@ -136,7 +189,7 @@ class ProjectRoom:
         self._in_pass = False
         if self._scheduled:
             self._scheduled = False
-            self.wake()
+            self._schedule()
 
 
 def _wake(connections: Iterable[LiveConnection]) -> None:

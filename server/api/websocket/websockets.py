@@ -97,9 +97,7 @@ class WebSockets:
     def update_rights(self, project: str) -> None:
         """Update the rights of connected clients after a change of members, links or `public`."""
         if (room := self._rooms.get(project)) is not None:
-            for connection in list(room.connections):
-                connection.update_rights()
-            room.wake()
+            room.update_rights()
 
     def disconnect(self, project: str, problem: ShareliteError) -> None:
         """Disconnect all clients of a project that was deleted or cannot be served."""

@@ -6,7 +6,7 @@ the log (`Project.commits`) through `build_frame`. This module does no I/O and u
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 import msgspec
 from msgspec import Struct
@@ -155,14 +155,15 @@ def build_frame(commits: Iterable[EncodedCommit], cursor: int) -> FeedMessage:
         included.append(commit)
     last = included[-1]
     if len(last.json) > FRAME_BYTES:
-        return FeedMessage(_parts(last), last.version)
+        return FeedMessage(split_commit(last, {}), last.version)
     texts = b",".join([commit.json for commit in included])
     text = b'{"type":"commits","digest":"%b","commits":[%b]}' % (last.digest.encode(), texts)
     return FeedMessage((text.decode(),), cursor + len(included))
 
 
-def _parts(commit: EncodedCommit) -> tuple[str, ...]:
-    """Split one large commit into several messages. Their `data` fields join to the commit's JSON text."""
+def split_commit(commit: EncodedCommit, members: Mapping[str, int]) -> tuple[str, ...]:
+    """Split one large commit into several messages, each with these further members. Their `data` fields join to the
+    commit's JSON text. Raises CursorGone."""
     version = commit.version
     json = commit.json
     digest = commit.digest
@@ -170,9 +171,8 @@ def _parts(commit: EncodedCommit) -> tuple[str, ...]:
         raise CursorGone(f"the commit of version {version} is too large for the feed")
     text = json.decode()
     slices = [text[start : start + PART_CHARACTERS] for start in range(0, len(text), PART_CHARACTERS)]
+    head = {"type": "commits", **members, "digest": digest, "version": version}
     return tuple(
-        msgspec.json.encode(
-            {"type": "commits", "digest": digest, "version": version, "part": part, "of": len(slices), "data": data}
-        ).decode()
+        msgspec.json.encode({**head, "part": part, "of": len(slices), "data": data}).decode()
         for part, data in enumerate(slices, 1)
     )

@@ -6,6 +6,7 @@ pace of the socket, so that a slow client costs no more memory than its cursor. 
 
 from __future__ import annotations
 
+import math
 import re
 from collections import deque
 from collections.abc import Sequence
@@ -16,10 +17,11 @@ from ...common.errors import BadRequest, CursorGone, NotProcessed, RateLimited, 
 from ...common.model import EncodedCommit, GrantedRole, MutationId, Outcome, Rejection
 from ...config import Limits
 from ..mutations.write_rights import FORBIDDEN, authorize_mutation
+from ..scopes.client_rights import ClientRights
 from ..wire_format import decode_push, decode_push_id
 from . import session_messages
-from .changefeed import BehindTail, Changefeed, FeedMessage, build_frame
-from .presence import PresenceFeed
+from .changefeed import Changefeed, FeedMessage, build_frame
+from .presence import Peer, PresenceFeed
 from .rate_limit import TokenBucket
 from .session_actions import (
     Action,
@@ -30,6 +32,8 @@ from .session_actions import (
     NotTextFrame,
     OtherUser,
     ReadLog,
+    SessionFeed,
+    SessionRights,
     State,
     WakeSessions,
     WrongProtocol,
@@ -39,6 +43,7 @@ from .session_actions import (
 MAX_QUEUED_SIGNALS = 256
 CLIENT_ID = re.compile(r"[0-9a-f]{32}\Z")
 TOO_FAST = Rejection("rate_limited", "too many mutations; send the same ones again later, in order")
+NO_RIGHTS = SessionRights(GrantedRole("reader"), False, ClientRights("", "reader"))
 
 
 class ClientSession:
@@ -49,12 +54,15 @@ class ClientSession:
         self.client = ""
         self.user = ""
         self.user_name: str | None = None
-        self.role = GrantedRole("reader")
-        self.can_edit = False
+        self.rights = NO_RIGHTS
         self.cursor = 0
         self.presence_stamp = 0
         #: The cursor at which the feed of the latest `hello` started. Earlier commits are not sent.
         self._start = 0
+        #: The client should hear of this version, even if its feed has no commits up to there.
+        self._due = 0
+        #: See `Peer`. It describes the rows that the client has, so it changes only when a feed starts.
+        self.readable: str | None = None
         #: Pushes passed to the project and not answered yet.
         self.in_flight = 0
         self._workspace = ""
@@ -62,7 +70,10 @@ class ClientSession:
         self._deadline = now + limits.hello_seconds
         self._expires: float | None = None
         self._hello: session_messages.Hello | None = None
-        self._feed: Changefeed | None = None
+        self._changefeed: Changefeed | None = None
+        #: Set while the session is live.
+        self._feed: SessionFeed | None = None
+        self._log_request: ReadLog | None = None
         self._presence: PresenceFeed | None = None
         self._push_rate = TokenBucket(limits.messages, limits.messages_burst, now)
         self._message_rate = TokenBucket(limits.signals, limits.signals_burst, now)
@@ -96,7 +107,7 @@ class ClientSession:
         self.goodbye(NotTextFrame("messages are JSON text, not binary"))
 
     def _receive_push(self, text: str, now: float) -> Action | None:
-        mutation = decode_push(text, self.user, self.user_name) if self.can_edit else None
+        mutation = decode_push(text, self.user, self.user_name) if self.rights.can_edit else None
         id = decode_push_id(text) if mutation is None else mutation.id
         if id is None:
             raise BadRequest("a push over the websocket needs an id")
@@ -106,12 +117,12 @@ class ClientSession:
             self._answers.append((self.cursor, session_messages.rejected(id, self.cursor, TOO_FAST, 1.0)))
             return None
         if mutation is None:
-            assert self._feed is not None
-            version = self._feed.version
+            assert self._changefeed is not None
+            version = self._changefeed.version
             self._answers.append((version, session_messages.rejected(id, version, FORBIDDEN)))
             return None
         self.in_flight += 1
-        return AdmitMutation(authorize_mutation(mutation, self.role, self._workspace), id, self.cursor)
+        return AdmitMutation(authorize_mutation(mutation, self.rights.role, self._workspace), id, self.cursor)
 
     def _receive_other(self, text: str, now: float) -> Action | None:
         message = session_messages.decode(text)
@@ -123,8 +134,8 @@ class ClientSession:
             raise RateLimited("messages", 5.0)
         match message:
             case session_messages.Hello():
-                if self.state == "live" or (self.state == "reset" and message.client != self.client):
-                    raise BadRequest("`hello` was already sent; send another one only after a `reset`")
+                if self.state != "greeting" and not self._can_greet_again(message):
+                    raise BadRequest("`hello` was already sent; send another one after a `reset`, or with `only`")
                 if message.protocol != session_messages.PROTOCOL:
                     supported = f"this server speaks protocol {session_messages.PROTOCOL}"
                     raise WrongProtocol(f"{supported}, not {message.protocol}")
@@ -151,6 +162,9 @@ class ClientSession:
         self._outbox.append(session_messages.PONG)
         return None
 
+    def _can_greet_again(self, hello: session_messages.Hello) -> bool:
+        return hello.client == self.client and (self.state == "reset" or hello.is_scoped or self.hello.is_scoped)
+
     def _publish_presence(self, now: float) -> Action | None:
         assert self._presence is not None and self._pending_presence is not None
         if not self._presence.publish(self, self._pending_presence, now):
@@ -162,91 +176,123 @@ class ClientSession:
 
     def greet(self, greeting: Greeting) -> None:
         """Accept the client: send `welcome`, then the feed from its cursor, or `reset` if that is impossible."""
-        hello = self._hello
-        assert hello is not None
-        if self.state == "reset" and greeting.user != self.user:
+        if self.state != "greeting" and greeting.rights.for_client.user != self.user:
             self.goodbye(OtherUser())
         if self.state in ("closing", "closed"):
             return
-        self.user = greeting.user
+        self._stop_feed()
+        self.user = greeting.rights.for_client.user
         self.user_name = greeting.user_name
-        self.role = greeting.role
-        self.can_edit = greeting.can_edit
+        self.rights = greeting.rights
         self._workspace = greeting.workspace
         self._expires = greeting.expires
-        self._feed = greeting.feed
+        self._changefeed = greeting.changefeed
         self._presence = greeting.presence
-        self.state = "live"
         self.presence_stamp = 0
-        self.cursor = self._start = greeting.feed.version if hello.cursor is None else hello.cursor
+        version = self._due = greeting.changefeed.version
+        self.cursor = self._start = version if self.hello.cursor is None else self.hello.cursor
         self._outbox.append(self._welcome(greeting))
-        if hello.epoch not in (None, greeting.epoch):
+        if self.hello.epoch not in (None, greeting.epoch):
             gone = CursorGone("the project was restored, and the cursor belongs to its previous log")
             self.reset(gone, greeting.snapshot)
-        elif not 0 <= self.cursor <= greeting.feed.version:
-            gone = CursorGone(f"version {self.cursor} is ahead of the project, which is at {greeting.feed.version}")
+        elif not 0 <= self.cursor <= version:
+            gone = CursorGone(f"version {self.cursor} is ahead of the project, which is at {version}")
             self.reset(gone, greeting.snapshot)
         elif greeting.gone is not None:
             self.reset(greeting.gone, greeting.snapshot)
+        else:
+            self._start_feed(greeting.open_feed(self.cursor))
+        self._presence.update_rights(self)
+
+    def _start_feed(self, feed: SessionFeed) -> None:
+        self.state = "live"
+        self._feed = feed
+        if self.readable != self.rights.for_client.readable:
+            self.readable = self.rights.for_client.readable
+            self._pending_presence = None
+        if self._own_commits:  # from before another selection
+            self._accept_own_commits(until=self.cursor)
+
+    def _stop_feed(self) -> None:
+        if self._feed is not None:
+            self._feed.close()
+        self._feed = self._log_request = None
+        self._signals.clear()
+
+    def _accept_own_commits(self, until: float) -> None:
+        """Answer the pushes whose commits the feed will not send."""
+        while self._own_commits and self._own_commits[0][0].version <= until:
+            outcome, id = self._own_commits.popleft()
+            self._answers.append((0, session_messages.accepted(id, outcome)))
 
     def _welcome(self, greeting: Greeting) -> str:
         limits = self._limits
-        return session_messages.encode(
-            session_messages.Welcome(
-                project=greeting.project,
-                version=greeting.feed.version,
-                digest=greeting.feed.digest,
-                epoch=greeting.epoch,
-                contract=greeting.contract,
-                contract_hash=greeting.contract_hash,
-                limits={
-                    "frame": limits.push,
-                    "mutation": limits.mutation,
-                    "in_flight": limits.in_flight,
-                    "presence": limits.presence,
-                    "signal": limits.signal,
-                    "messages": limits.messages,
-                },
-                client=self.client,
-                user=self.user,
-                name=self.user_name,
-                role=self.role.name,
-                snapshot=greeting.snapshot,
-            )
+        members = session_messages.Welcome(
+            project=greeting.project,
+            version=greeting.changefeed.version,
+            digest=greeting.changefeed.digest,
+            epoch=greeting.epoch,
+            contract=greeting.contract,
+            contract_hash=greeting.contract_hash,
+            limits={
+                "frame": limits.push,
+                "mutation": limits.mutation,
+                "in_flight": limits.in_flight,
+                "presence": limits.presence,
+                "signal": limits.signal,
+                "messages": limits.messages,
+            },
+            client=self.client,
+            name=self.user_name,
+            snapshot=greeting.snapshot,
         )
+        return session_messages.welcome(members, self.rights.for_client)
 
     @property
     def is_live(self) -> bool:
-        """Whether the session receives commits and presence."""
+        """Whether the session receives commits, presence and signals."""
         return self.state == "live"
 
     @property
     def sender(self) -> session_messages.Sender:
         """How other clients see this one."""
-        return session_messages.Sender(self.user, self.role.name, self.can_edit, self.user_name)
+        return session_messages.Sender(self.user, self.rights.role.name, self.rights.can_edit, self.user_name)
 
     @property
-    def requested_cursor(self) -> tuple[int, str | None]:
-        """The version that the client says it has, and its log digest."""
-        hello = self._hello
-        return (0, None) if hello is None or hello.cursor is None else (hello.cursor, hello.digest)
+    def peer(self) -> Peer:
+        return Peer(self.sender, self.readable)
 
-    def renew(self, user: str, role: GrantedRole, can_edit: bool, expires: float | None) -> None:
+    @property
+    def hello(self) -> session_messages.Hello:
+        """The latest one."""
+        assert self._hello is not None
+        return self._hello
+
+    def renew(self, rights: SessionRights, expires: float | None) -> None:
         """Process a new token on the open connection."""
-        if user != self.user:
+        if rights.for_client.user != self.user:
             self.goodbye(OtherUser())
         else:
             self._expires = expires
-            self.set_rights(role, can_edit)
+            self.set_rights(rights)
 
-    def set_rights(self, role: GrantedRole, can_edit: bool) -> None:
-        """Set the rights of the user. Tells the client if they changed."""
-        if (role, can_edit) != (self.role, self.can_edit):
-            self.role = role
-            self.can_edit = can_edit
-            self._outbox.append(session_messages.rights(role.name))
-            if self._presence is not None:
-                self._presence.update_rights(self)
+    def set_rights(self, rights: SessionRights) -> None:
+        """Set the rights of the user after a change of their grant or of the contract. Tells the client if they have
+        changed. Resets the feed if it would now have other rows, or if its scope is for another contract (SPEC P35)."""
+        before = self.rights
+        self.rights = rights
+        if self.state in ("closing", "closed"):
+            return
+        if rights.for_client != before.for_client:
+            self._outbox.append(session_messages.rights(rights.for_client))
+        if self._presence is not None:
+            self._presence.update_rights(self)
+        if not self.is_live:
+            return
+        if before.scope and rights.scope and before.scope.contract is not rights.scope.contract:
+            self.reset(CursorGone("the contract has changed"))
+        elif rights.visible_part != before.visible_part:
+            self.reset(CursorGone("your role now reads another part of the project"))
 
     def answer(self, id: MutationId, seen: int, outcome: Outcome | ShareliteError) -> bool:
         """Answer an admitted push. Returns whether there is something to `take`.
@@ -275,7 +321,9 @@ class ClientSession:
         self._signals.append(text)
 
     def receive_log(self, commits: Sequence[EncodedCommit]) -> None:
-        """Receive the commits requested by `ReadLog`."""
+        """Receive the commits requested by `ReadLog`. They are dropped if that feed has ended meanwhile."""
+        if self._log_request is None:
+            return
         try:
             self._queue_frame(build_frame(commits, self.cursor))
         except CursorGone as gone:
@@ -290,9 +338,9 @@ class ClientSession:
         if self.state in ("closing", "closed"):
             return
         self.state = "reset"
+        self._stop_feed()
         self._outbox.append(session_messages.reset(gone.reason, snapshot))
-        self._answers.extend((0, session_messages.accepted(id, outcome)) for outcome, id in self._own_commits)
-        self._own_commits.clear()
+        self._accept_own_commits(until=math.inf)
 
     def goodbye(self, problem: ShareliteError, retry_after: float | None = None) -> None:
         self._end(problem.code, str(problem), retry_after or getattr(problem, "retry_after", None))
@@ -302,7 +350,10 @@ class ClientSession:
         self._end("restart", "the server is restarting", retry_after)
 
     def tick(self, now: float) -> Action | None:
-        """Check timeouts. Call this about once a second."""
+        """Check timeouts, and let the cursor pass commits that the client does not get. Call this about once a second,
+        then `take` if `is_behind`."""
+        if self._changefeed is not None:
+            self._due = self._changefeed.version
         if self.state == "greeting" and self._hello is None and now > self._deadline:
             self._end("no_hello", f"no `hello` was received within {self._limits.hello_seconds:g} s")
         elif self._expires is not None and now > self._expires:
@@ -313,6 +364,11 @@ class ClientSession:
 
     def mark_closed(self) -> None:
         self.state = "closed"
+        self._stop_feed()
+
+    @property
+    def is_behind(self) -> bool:
+        return self.cursor < self._due and self.state == "live"
 
     @property
     def is_full(self) -> bool:
@@ -340,15 +396,18 @@ class ClientSession:
 
     def _take_commits(self) -> str | ReadLog | None:
         assert self._feed is not None
+        needed = max(self._due, self._answers[0][0]) if self._answers else self._due
         try:
-            frame = self._feed.frame(self.cursor)
-        except BehindTail:
-            return ReadLog(self.cursor)
+            frame = self._feed.frame(self.cursor, needed)
         except CursorGone as gone:
             self.reset(gone)
             return self._outbox.popleft()
-        if frame is None:
-            return None
+        except ShareliteError as problem:
+            self.goodbye(problem)
+            return self._outbox.popleft()
+        if not isinstance(frame, FeedMessage):
+            self._log_request = frame
+            return frame
         self._queue_frame(frame)
         return self._outbox.popleft()
 
@@ -362,5 +421,6 @@ class ClientSession:
         """Queue a `goodbye`, unless there is one already. Later messages of the client are ignored."""
         if self.state not in ("closing", "closed"):
             self.state = "closing"
+            self._stop_feed()
             self._outbox.append(session_messages.goodbye(code, message, retry_after))
             self._close = CloseSession(close_code(code), code)

@@ -2,6 +2,9 @@
 
 Each session stores the stamp of the last update it has received. A slow client costs no memory and gets only the newest
 state. Signals are forwarded at once and not stored. This module does no I/O and uses no clock.
+
+Clients share drafts in this way, so the content can be anything that the sender reads. It goes only to users who read
+everything or the same as the sender. The others see the sender with an empty state, and get no signals (SPEC P36).
 """
 
 from __future__ import annotations
@@ -20,6 +23,19 @@ from .session_messages import Sender
 MAX_DEPARTED = 64
 #: Burst size for messages of readers, in seconds of their sustained rate.
 READERS_BURST = 4
+HIDDEN_STATE = Raw(b"{}")
+
+
+class Peer(Struct, frozen=True, gc=False):
+    """`readable`: `Scope.role_digest` of the sender; None if they read everything. Other clients must not get it,
+    because they could guess the parameters of the role from it."""
+
+    sender: Sender
+    readable: str | None = None
+
+    def is_visible_with(self, readable: str | None) -> bool:
+        """Whether a user with this digest may get the content that the peer sends."""
+        return readable is None or readable == self.readable
 
 
 class Listener(Protocol):
@@ -28,17 +44,21 @@ class Listener(Protocol):
     client: str
     #: The last update that the session has received; 0: it needs the state of all clients.
     presence_stamp: int
+    #: As in `Peer`.
+    readable: str | None
 
     @property
     def is_live(self) -> bool: ...
     @property
-    def sender(self) -> Sender: ...
+    def peer(self) -> Peer: ...
     def relay(self, text: str) -> None: ...
 
 
 class PresenceUpdate(Struct, frozen=True, gc=False):
     stamp: int
-    by: Sender
+    #: The last update that changed more than the state.
+    introduced: int
+    by: Peer
     #: JSON; None if the client has left.
     state: bytes | None
     #: The cluster node that the client is connected to; empty for this one.
@@ -47,14 +67,14 @@ class PresenceUpdate(Struct, frozen=True, gc=False):
     @property
     def is_reader(self) -> bool:
         """Whether this is a visible client that cannot write."""
-        return self.state is not None and not self.by.can_edit
+        return self.state is not None and not self.by.sender.can_edit
 
 
 class PresenceForwarder(Protocol):
     """Forwards presence and signals to the other nodes of a cluster."""
 
-    def presence(self, client: str, by: Sender, state: bytes | None) -> None: ...
-    def signal(self, client: str, by: Sender, topic: str, data: bytes) -> None: ...
+    def presence(self, client: str, by: Peer, state: bytes | None) -> None: ...
+    def signal(self, client: str, by: Peer, topic: str, data: bytes) -> None: ...
 
 
 class PresenceFeed:
@@ -72,7 +92,7 @@ class PresenceFeed:
         #: Ordered by stamp.
         self._updates: dict[str, PresenceUpdate] = {}
         self._stamp = 0
-        self._encoded: dict[int, str] = {}
+        self._encoded: dict[tuple[int, str | None], str] = {}
 
     def __len__(self) -> int:
         return len(self._listeners)
@@ -99,7 +119,7 @@ class PresenceFeed:
         del self._listeners[listener.client]
         if listener.client not in self._updates:
             return False
-        self._publish(listener, None)
+        self._publish(listener.client, listener.peer, None)
         departed = [client for client, update in self._updates.items() if update.state is None]
         if len(departed) >= MAX_DEPARTED:
             live = (listener.presence_stamp for listener in self._listeners.values() if listener.is_live)
@@ -111,35 +131,41 @@ class PresenceFeed:
 
     def publish(self, listener: Listener, state: bytes, now: float) -> bool:
         """Update the presence of a client. Returns False if readers have used up their limit; try again later."""
-        if not listener.sender.can_edit:
+        by = listener.peer
+        if not by.sender.can_edit:
             previous = self._updates.get(listener.client)
             is_full = self._readers >= self._max_readers and not (previous and previous.is_reader)
             if is_full or not self._reader_rate.spend(now, len(state)):
                 return False
-        self._publish(listener, state)
+        self._publish(listener.client, by, state)
         return True
 
     def update_rights(self, listener: Listener) -> None:
-        """Update the rights of a client, as shown to the others."""
+        """Update the rights of a client, as shown to the others. Its state stays as secret as when it was sent."""
         update = self._updates.get(listener.client)
-        if update is not None and update.state is not None:
-            self._publish(listener, update.state)
+        sender = listener.peer.sender
+        if (
+            update is None
+            or update.state is None
+            or update.node
+            or self._listeners.get(listener.client) is not listener
+        ):
+            return
+        if update.by.sender != sender:
+            self._publish(listener.client, Peer(sender, update.by.readable), update.state)
 
     def signal(self, listener: Listener, topic: str, data: bytes, now: float) -> None:
         """Send a signal to all other clients. Signals of readers are dropped if their shared limit is used up."""
-        by = listener.sender
-        if not by.can_edit and not self._reader_rate.spend(now, len(topic) + len(data)):
+        by = listener.peer
+        if not by.sender.can_edit and not self._reader_rate.spend(now, len(topic) + len(data)):
             return
-        text = session_messages.signal(listener.client, by, topic, data)
-        for other in self._listeners.values():
-            if other is not listener:
-                other.relay(text)
+        self._relay(session_messages.signal(listener.client, by.sender, topic, data), by, listener)
         if self._forwarder is not None:
             self._forwarder.signal(listener.client, by, topic, data)
 
     # Exchange with other nodes.
 
-    def local_states(self) -> list[tuple[str, Sender, bytes]]:
+    def local_states(self) -> list[tuple[str, Peer, bytes]]:
         """Return the clients on this node that show their presence: client id, sender, state."""
         return [
             (client, update.by, update.state)
@@ -147,7 +173,7 @@ class PresenceFeed:
             if update.state is not None and not update.node
         ]
 
-    def publish_remote(self, node: str, client: str, by: Sender, state: bytes | None) -> bool:
+    def publish_remote(self, node: str, client: str, by: Peer, state: bytes | None) -> bool:
         """Update the presence of a client on another node. Returns whether anything changed.
 
         Ignores clients that are now connected to this node. Also ignores a node's message that a client has left if the
@@ -159,10 +185,8 @@ class PresenceFeed:
         self._put(client, by, state, node)
         return True
 
-    def signal_remote(self, client: str, by: Sender, topic: str, data: bytes) -> None:
-        text = session_messages.signal(client, by, topic, data)
-        for other in self._listeners.values():
-            other.relay(text)
+    def signal_remote(self, client: str, by: Peer, topic: str, data: bytes) -> None:
+        self._relay(session_messages.signal(client, by.sender, topic, data), by, None)
 
     def remove_node(self, node: str) -> bool:
         """Remove all clients of a node that is unreachable. Returns whether there were any."""
@@ -179,24 +203,31 @@ class PresenceFeed:
             return None
         own = self._updates.get(listener.client)
         if own is not None and own.stamp > since:
-            return self._encode_updates(since, listener.client)
-        if since not in self._encoded:
-            self._encoded[since] = self._encode_updates(since, None) or ""
-        return self._encoded[since] or None
+            return self._encode_updates(since, listener.readable, listener.client)
+        name = (since, listener.readable)
+        if name not in self._encoded:
+            self._encoded[name] = self._encode_updates(since, listener.readable, None) or ""
+        return self._encoded[name] or None
 
-    def _publish(self, listener: Listener, state: bytes | None) -> None:
-        self._put(listener.client, listener.sender, state, "")
+    def _relay(self, text: str, by: Peer, origin: Listener | None) -> None:
+        for other in self._listeners.values():
+            if other is not origin and other.is_live and by.is_visible_with(other.readable):
+                other.relay(text)
+
+    def _publish(self, client: str, by: Peer, state: bytes | None) -> None:
+        self._put(client, by, state, "")
         if self._forwarder is not None:
-            self._forwarder.presence(listener.client, listener.sender, state)
+            self._forwarder.presence(client, by, state)
 
-    def _put(self, client: str, by: Sender, state: bytes | None, node: str) -> None:
+    def _put(self, client: str, by: Peer, state: bytes | None, node: str) -> None:
         self._stamp += 1
         self._encoded.clear()
         before = self._updates.pop(client, None)
-        self._updates[client] = update = PresenceUpdate(self._stamp, by, state, node)
+        introduced = before.introduced if before and before.state is not None and before.by == by else self._stamp
+        self._updates[client] = update = PresenceUpdate(self._stamp, introduced, by, state, node)
         self._readers += update.is_reader - (before is not None and before.is_reader)
 
-    def _encode_updates(self, since: int, exclude: str | None) -> str | None:
+    def _encode_updates(self, since: int, readable: str | None, exclude: str | None) -> str | None:
         peers: dict[str, Raw | None] = {}
         users: dict[str, Sender] = {}
         for client, update in reversed(self._updates.items()):
@@ -204,9 +235,11 @@ class PresenceFeed:
                 break
             if client == exclude or (update.state is None and since == 0):
                 continue
-            peers[client] = None if update.state is None else Raw(update.state)
-            if update.state is not None:
-                users[client] = update.by
+            if update.state is None:
+                peers[client] = None
+            elif (is_visible := update.by.is_visible_with(readable)) or update.introduced > since:
+                peers[client] = Raw(update.state) if is_visible else HIDDEN_STATE
+                users[client] = update.by.sender
         return session_messages.presence(peers, users) if peers else None
 
 

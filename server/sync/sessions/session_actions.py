@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from collections.abc import Callable
+from typing import Literal, Protocol
 
 from msgspec import Raw, Struct
 
 from ...common.errors import BadRequest, CursorGone, ShareliteError
 from ...common.model import GrantedRole, Mutation, MutationId
-from .changefeed import Changefeed
+from ...schema.roles.scope import Scope
+from ..scopes.client_rights import ClientRights
+from .changefeed import BehindTail, Changefeed, FeedMessage
 from .presence import PresenceFeed
 
 #: Websocket close codes (RFC 6455 section 7.4.1, IANA).
@@ -84,21 +87,64 @@ Action = Authenticate | AdmitMutation | WakeSessions
 State = Literal["greeting", "live", "reset", "closing", "closed"]
 
 
+class SessionFeed(Protocol):
+    """The commits that one session gets: `WholeFeed`, or a `ScopedFeed`."""
+
+    def frame(self, cursor: int, needed: int) -> FeedMessage | ReadLog | None:
+        """The next message after the cursor, or None until the session is woken. While the cursor is before the version
+        `needed`, it must move even if there are no commits for this client.
+
+        Raises CursorGone, or another error that ends the session.
+        """
+
+    def close(self) -> None: ...
+
+
+class WholeFeed:
+    """Every commit, as all subscribers of the project share it."""
+
+    def __init__(self, changefeed: Changefeed) -> None:
+        self._changefeed = changefeed
+
+    def frame(self, cursor: int, needed: int) -> FeedMessage | ReadLog | None:
+        try:
+            return self._changefeed.frame(cursor)
+        except BehindTail:
+            return ReadLog(cursor)
+
+    def close(self) -> None:
+        """It holds nothing."""
+
+
+class SessionRights(Struct, frozen=True):
+    """A user's rights under one contract. `scope`: None if the session gets the whole project."""
+
+    role: GrantedRole
+    can_edit: bool
+    for_client: ClientRights
+    scope: Scope | None = None
+
+    @property
+    def visible_part(self) -> tuple[str | None, str | None]:
+        """A client must load again when this changes."""
+        return self.for_client.scope, self.for_client.readable
+
+
 class Greeting(Struct, frozen=True):
     """What a session needs to know about its project.
 
-    `expires` uses the clock of `tick`. `gone` tells why the feed cannot continue from the client's cursor.
+    `open_feed` opens the feed that fits `rights` at a cursor. `expires` uses the clock of `tick`. `gone` tells why the
+    feed cannot continue from the client's cursor.
     """
 
     project: str
     epoch: str
     contract: Raw
     contract_hash: str
-    feed: Changefeed
+    changefeed: Changefeed
+    open_feed: Callable[[int], SessionFeed]
     presence: PresenceFeed
-    user: str
-    role: GrantedRole
-    can_edit: bool
+    rights: SessionRights
     expires: float | None
     snapshot: Raw = Raw(b"null")
     gone: CursorGone | None = None

@@ -12,6 +12,7 @@ from msgspec import Meta, Raw, Struct
 
 from ...common.errors import BadRequest
 from ...common.model import MutationId, Outcome, Rejection
+from ..scopes.client_rights import ClientRights
 
 PROTOCOL = 1
 #: How most JSON libraries begin a push. Detecting it avoids parsing this most frequent message twice.
@@ -31,7 +32,7 @@ class Hello(Message, frozen=True, tag="hello"):
     """The first message.
 
     `cursor`: the version that the client has; null: send only new commits. `digest`: the log digest received with that
-    version.
+    version. `only` and `loaded`: the selection and the header Sharelite-Loaded of the file that the client has.
     """
 
     protocol: int
@@ -41,6 +42,18 @@ class Hello(Message, frozen=True, tag="hello"):
     epoch: str | None = None
     contract: str | None = None
     token: str | None = None
+    only: Raw = Raw(b"null")
+    loaded: str | None = None
+
+    @property
+    def selection(self) -> str | None:
+        """`only` as JSON text."""
+        text = bytes(self.only).decode()
+        return None if text == "null" else text
+
+    @property
+    def is_scoped(self) -> bool:
+        return self.loaded is not None or self.selection is not None
 
 
 class PushMessage(Message, frozen=True, tag="push"):
@@ -79,7 +92,7 @@ class Sender(Struct, frozen=True, omit_defaults=True):
 
 
 class Welcome(Struct, frozen=True):
-    """The answer to a valid `hello`. `limits` are bytes, counts and rates per second."""
+    """The answer to a valid `hello`, without the client's rights. `limits` are bytes, counts and rates per second."""
 
     project: str
     version: int
@@ -89,9 +102,7 @@ class Welcome(Struct, frozen=True):
     contract_hash: str
     limits: dict[str, int]
     client: str
-    user: str
     name: str | None
-    role: str
     type: str = "welcome"
     protocol: int = PROTOCOL
     snapshot: Raw = NO_SNAPSHOT
@@ -145,8 +156,12 @@ def accepted(id: MutationId, outcome: Outcome) -> str:
     return encode({"type": outcome.kind, "id": id, "version": outcome.version, **skipped})
 
 
-def rights(role: str) -> str:
-    return encode({"type": "rights", "role": role})
+def welcome(members: Welcome, rights: ClientRights) -> str:
+    return encode(msgspec.structs.asdict(members) | msgspec.to_builtins(rights))
+
+
+def rights(changed: ClientRights) -> str:
+    return encode({"type": "rights", **msgspec.to_builtins(changed)})
 
 
 def reset(reason: str, snapshot: Raw = NO_SNAPSHOT) -> str:

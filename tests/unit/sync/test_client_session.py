@@ -9,8 +9,9 @@ import pytest
 from msgspec import Raw
 
 from sharelite.common.errors import CursorGone, NotFound, OutOfOrder, Unavailable
-from sharelite.common.model import EncodedCommit, MutationId, Outcome, Rejection
+from sharelite.common.model import BUILT_IN_ROLES, EncodedCommit, GrantedRole, MutationId, Outcome, Rejection
 from sharelite.config import Limits
+from sharelite.sync.scopes.client_rights import ClientRights
 from sharelite.sync.sessions.changefeed import Changefeed
 from sharelite.sync.sessions.client_session import ClientSession
 from sharelite.sync.sessions.presence import MAX_DEPARTED, PresenceFeed
@@ -20,17 +21,24 @@ from sharelite.sync.sessions.session_actions import (
     CloseSession,
     Greeting,
     ReadLog,
+    SessionRights,
     WakeSessions,
+    WholeFeed,
 )
 
 ADA = "a" * 32
 BOB = "b" * 32
 EPOCH = "e" * 32
-ADA_EDITS = {"user": "ada", "role": "editor"}
+ADA_EDITS = {"user": "ada", "role": "editor", "can_edit": True}
 
 
 def commit(version: int, id: list[Any] | None = None) -> EncodedCommit:
     return EncodedCommit(version, json.dumps({"v": version, "id": id, "changes": []}).encode())
+
+
+def rights(user: str, role: str, readable: str | None = None) -> SessionRights:
+    """`readable`: stands for the digest of a role that hides something."""
+    return SessionRights(GrantedRole(role), role != "reader", ClientRights(user, role, readable=readable))
 
 
 class Room:
@@ -55,9 +63,14 @@ class Room:
 
     def greet(self, session: ClientSession, role: str = "editor", expires: float | None = None) -> None:
         user = "ada" if session.client == ADA else "bob"
-        greeting = Greeting("p", EPOCH, Raw(b"{}"), "hash", self.feed, self.audience, user, role, expires)
-        session.greet(greeting)
+        self.greet_with(session, rights(user, role, None if role in BUILT_IN_ROLES else role), expires)
+
+    def greet_with(self, session: ClientSession, granted: SessionRights, expires: float | None = None) -> None:
+        feed = WholeFeed(self.feed)
         self.audience.enter(session)
+        session.greet(
+            Greeting("p", EPOCH, Raw(b"{}"), "hash", self.feed, lambda _: feed, self.audience, granted, expires)
+        )
 
 
 def send(session: ClientSession, type: str, now: float = 1.0, **members: Any) -> Any:
@@ -440,10 +453,60 @@ def test_the_server_sets_the_sender_of_a_message() -> None:  # W4
     send(ada, "signal", topic="look", data=1, **forged)
     send(ada, "presence", state=2, **forged)
     presence, signal = received(bob)
-    assert (signal["from"], signal["by"]) == (ADA, {"user": "ada", "role": "reader"})
-    assert presence["users"] == {ADA: {"user": "ada", "role": "reader"}}
-    ada.set_rights("reader", ("note",))
-    assert received(bob)[0]["users"] == {ADA: {"user": "ada", "role": "reader", "edits": ["note"]}}
+    assert (signal["from"], signal["by"]) == (ADA, {"user": "ada", "role": "reader", "can_edit": False})
+    assert presence["users"] == {ADA: {"user": "ada", "role": "reader", "can_edit": False}}
+    ada.set_rights(rights("ada", "editor"))
+    assert received(bob)[0]["users"] == {ADA: ADA_EDITS}
+
+
+def test_content_goes_only_to_those_who_read_everything_or_the_same() -> None:  # P36
+    room = Room()
+    roles = ("guest", "guest", "contractor", "reader")
+    sender, *others = [room.join(f"{number:032x}", role) for number, role in enumerate(roles)]
+    send(sender, "presence", state="draft")
+    send(sender, "signal", topic="look")
+    seen = [received(other)[1:] for other in others]
+    assert [kinds(each) for each in seen] == [["presence", "signal"], ["presence"], ["presence", "signal"]]
+    assert [each[0]["peers"][sender.client] for each in seen] == ["draft", {}, "draft"]
+    send(sender, "presence", state="more")
+    assert [len(received(other)) for other in others] == [1, 0, 1]
+
+
+def test_what_a_client_has_read_with_a_wider_role_is_not_passed_on_under_a_narrower_one() -> None:  # P36
+    room = Room()
+    ada = room.join(ADA)
+    guest = room.join(BOB, "guest")
+    send(ada, "presence", state="secret")
+    ada.set_rights(rights("ada", "guest", "guest"))
+    send(ada, "signal", topic="secret")
+    send(ada, "hello", protocol=1, client=ADA)
+    room.greet(ada, "guest")
+    (presence,) = received(guest)[1:]
+    assert (presence["peers"], presence["users"][ADA]["role"]) == ({ADA: {}}, "guest")
+
+
+def test_a_session_that_is_reset_gets_neither_signals_nor_commits_that_were_on_their_way() -> None:  # P35, P36
+    room = Room(3)
+    room.feed = Changefeed(3)
+    ada = room.join(ADA)
+    bob = room.join(BOB, cursor=1)
+    assert (type(bob.take()), bob.take()) == (str, ReadLog(1))
+    send(ada, "signal", topic="before")
+    bob.set_rights(rights("bob", "guest", "guest"))
+    send(ada, "signal", topic="after")
+    bob.receive_log([commit(2), commit(3)])
+    assert kinds(received(bob)) == ["rights", "reset"]
+
+
+def test_a_commit_from_before_another_selection_is_still_answered() -> None:  # W1
+    room = Room(3)
+    session = room.join(cursor=3)
+    admit = push(session)
+    room.commit(id=[ADA, 1])
+    session.answer(admit.id, admit.seen, Outcome("committed", 4))
+    assert isinstance(send(session, "hello", protocol=1, client=ADA, cursor=4, only={"t": False}), Authenticate)
+    room.greet(session)
+    assert kinds(received(session)) == ["welcome", "welcome", "committed"]
 
 
 def test_readers_share_a_rate_limit_that_does_not_affect_editors() -> None:  # W11
@@ -504,9 +567,8 @@ def test_an_expired_token_ends_the_session_and_a_renewed_one_keeps_it() -> None:
     session = Room().join(expires=100.0)
     assert send(session, "auth", token="new") == Authenticate("new", after_hello=False)
     received(session)
-    session.renew("ada", "reader", 200.0, ("note",))
-    assert received(session) == [{"type": "rights", "role": "reader", "edits": ["note"]}]
-    session.renew("ada", "reader", 200.0)
+    session.renew(rights("ada", "reader"), 200.0)
+    assert received(session) == [{"type": "rights", "user": "ada", "role": "reader"}]
     session.tick(150.0)
     assert session.state == "live"
     assert send(session, "push", id=[ADA, 1], changes=[]) is None
@@ -517,7 +579,7 @@ def test_an_expired_token_ends_the_session_and_a_renewed_one_keeps_it() -> None:
 
 def test_a_token_of_another_user_does_not_renew() -> None:  # P8
     session = Room().join(expires=100.0)
-    session.renew("mallory", "owner", None)
+    session.renew(rights("mallory", "owner"), None)
     assert goodbye(session) == ("forbidden", 1008)
 
 
@@ -533,8 +595,8 @@ def test_a_second_hello_cannot_change_the_user() -> None:  # P12
     session = room.join(cursor=9)
     received(session)
     send(session, "hello", protocol=1, client=ADA, cursor=2)
-    session.greet(Greeting("p", EPOCH, Raw(b"{}"), "hash", room.feed, room.audience, "eve", "owner", None))
-    assert goodbye(session) == ("forbidden", 1008) and (session.user, session.role) == ("ada", "editor")
+    room.greet_with(session, rights("eve", "owner"))
+    assert goodbye(session) == ("forbidden", 1008) and (session.user, session.sender.role) == ("ada", "editor")
 
 
 def test_a_slow_handshake_does_not_time_out_after_hello() -> None:
