@@ -1,0 +1,37 @@
+"""Scopes on the nodes of a cluster (SPEC P34, P36)."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+
+import pytest
+
+from tests.support.building_site import OWNER, create_site
+from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
+from tests.support.scoped_sockets import check_convergence, open_scope
+from tests.support.tenants import Caller, login
+from tests.support.waiting import wait_for
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessCluster]:
+    with in_process_cluster(tmp_path_factory.mktemp("scopes"), authenticate=login) as created:
+        yield created
+
+
+@pytest.mark.parametrize("seed", range(100, 110 if os.environ.get("SHARELITE_LONG") else 101))
+def test_file_and_feed_give_the_rows_of_the_scope_on_every_node(cluster: InProcessCluster, seed: int) -> None:  # P34
+    check_convergence(list(cluster.serving.values()), seed, steps=40)
+
+
+def test_the_content_of_presence_and_signals_stays_hidden_on_other_nodes(cluster: InProcessCluster) -> None:  # P36
+    project = create_site(Caller(cluster["a"], OWNER))
+    for node in "bc":
+        wait_for(lambda node=node: Caller(cluster[node], "ed").status("GET", f"projects/{project}") == 200)  # type: ignore[misc]
+    with open_scope(cluster["b"], project, "gus") as guest, cluster["c"].open(project, "ed") as editor:
+        editor.send("signal", topic="draft", data="secret")
+        editor.send("presence", state="secret")
+        assert guest.receive()["peers"] == {editor.client: {}}
+        guest.send("signal", topic="look", data=1)
+        assert editor.receive()["by"] == {"user": "gus", "role": "guest", "can_edit": True, "name": "Gus"}
