@@ -16,7 +16,10 @@ import httpx
 import pytest
 
 from sharelite.config import Limits
-from tests.support.building_site import MARKER, OWNER, SITE, TEXT, create_site, table
+from sharelite.storage.snapshots.manifest import SnapshotHash
+from tests.support.building_site import MARKER, OWNER, ROWS, SITE, TEXT, create_site, table
+from tests.support.command_line import error_of, output_of
+from tests.support.in_process_cluster import in_process_cluster
 from tests.support.server_thread import ServerThread
 from tests.support.tenants import Caller, login
 
@@ -193,3 +196,36 @@ def test_contract_changes_name_only_what_is_visible(server: ServerThread) -> Non
         change["names"]
     ]
     assert MARKER.encode() not in file.content
+
+
+def test_the_file_of_a_role_is_published_from_a_server_and_from_its_data(tmp_path: Path) -> None:  # I9 P32 P33
+    role = ("--role", "contractor", "--set", "layers=walls", "--set", "roots=[]")
+    with ServerThread(tmp_path / "data", authenticate=login) as server:
+        project = create_site(Caller(server, OWNER))
+        output_of("publish", project, tmp_path / "remote", "--url", server.url, "--token", OWNER, *role)
+        assert "hides a part" in error_of(
+            "publish", project, tmp_path / "no", "--url", server.url, "--token", "gus", *role
+        )
+    output_of("publish", project, tmp_path / "local", "--data", tmp_path / "data", *role)
+    remote, local = (
+        {file.name: file.read_bytes() for file in (tmp_path / each).iterdir()} for each in ("remote", "local")
+    )
+    assert remote == local
+    latest = json.loads(local["latest.json"])
+    content = local[latest["url"]]
+    hash = SnapshotHash()
+    hash.update(content)
+    assert (latest["hash"], latest["size"], latest["role"]) == (hash.hexdigest(), len(content), "contractor")
+    assert ids(httpx.Response(200, content=content), "element") == ["roof", "wall"]
+    assert MARKER.encode() not in b"".join(local.values())
+    assert list((tmp_path / "data" / "scopes").iterdir()) == []
+
+
+def test_a_follower_serves_the_file_of_a_scope(tmp_path: Path) -> None:  # P33
+    with in_process_cluster(tmp_path) as cluster:
+        project = cluster.project(contract=SITE)
+        version = Caller(cluster["a"], None).do("POST", f"projects/{project}/mutations", {"changes": ROWS})["version"]
+        file = cluster["b"].http.get(
+            f"/v1/projects/{project}/db?role=guest", headers={"sharelite-at-least": str(version)}
+        )
+    assert (ids(file, "element"), int(file.headers["sharelite-version"])) == (["pipe", "roof", "wall"], version)

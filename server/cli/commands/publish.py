@@ -1,29 +1,42 @@
-"""`sharelite publish`: write the newest snapshot of a project as static files."""
+"""`sharelite publish`: write the newest snapshot of a project, or the part that a role reads, as static files."""
 
 from __future__ import annotations
 
 import asyncio
+import gzip
 import hashlib
 import json
+import secrets
 from collections.abc import Iterable, Iterator
+from contextlib import AsyncExitStack
+from functools import partial
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlsplit
+from urllib.parse import urlencode, urlsplit
 
 import click
 
+from ...access.roles import role_text
+from ...api.embedded import APPLICATION
 from ...api.http.backend import Backend
 from ...api.http.routes.static_pages import STATIC
 from ...app import create_app
 from ...common.errors import Damaged
+from ...common.model import GrantedRole
+from ...service.load_access import LoadAccess, ViewAs
+from ...service.project_access import ProjectAccess
+from ...storage.checksums import PAGE_SIZE
 from ...storage.files import Files
 from ...storage.snapshots.chunk_store import ChunkStore
 from ...storage.snapshots.manifest import CHUNK, Snapshot, describe
+from ...transfer.scope_copy import ScopeFile
+from ..options import RoleOrRules, parameters_option, role_from_options
 from ..progress import progress_bar
 from ..remote_server import RemoteServer, ServerError, server_options
 
 FORMAT = 1
 LATEST = "latest.json"
+LATEST_MEMBERS = ("project", "epoch", "version", "seq", "size", "page_size", "hash", "role")
 #: The files that a page needs to read a published project, and to join the live one if its server can be reached.
 VIEWER = ("viewer.js", "viewer-worker.js", "sqlite3.wasm", "sharelite.js", "patterns.js", "sql-wasm.wasm")
 
@@ -38,12 +51,28 @@ VIEWER = ("viewer.js", "viewer-worker.js", "sqlite3.wasm", "sharelite.js", "patt
     help="Read from this data directory instead of a server. No server may use it.",
 )
 @click.option("--viewer", is_flag=True, help="Also write client/viewer.js for pages without a bundler.")
-def publish(project: str, folder: Path, url: str, token: str | None, data: Path | None, viewer: bool) -> None:
+@click.option(
+    "--role",
+    type=RoleOrRules(),
+    help="Publish only what this role reads: a role of the contract, or rules as JSON or as @FILE. `$user` matches "
+    "no row.",
+)
+@parameters_option
+def publish(
+    project: str,
+    folder: Path,
+    url: str,
+    token: str | None,
+    data: Path | None,
+    viewer: bool,
+    role: str | dict[str, Any] | None,
+    parameters: dict[str, Any],
+) -> None:
     """Publish the current version of PROJECT (id, NAME or WORKSPACE/NAME) to the folder DIR, for any static web server
     or bucket.
 
     Writes an immutable file <version>-<hash>.db and then latest.json, which names it. Files of earlier versions are
-    kept: delete them when no page uses them any more.
+    kept: delete them when no page uses them any more, or if they contain something that is now hidden.
 
     \b
     Examples:
@@ -51,7 +80,12 @@ def publish(project: str, folder: Path, url: str, token: str | None, data: Path 
       sharelite publish acme/plan public --url https://sharelite.example
       sharelite publish plan public --data data
       sharelite publish plan public --viewer
+      sharelite publish plan public --role guest
+      sharelite publish plan walls --role contractor --set layers=walls
     """
+    if role is None and parameters:
+        raise click.UsageError("--set needs --role")
+    granted = None if role is None else role_from_options(role, parameters)
     if viewer:
         files = Files()
         files.make_folder(folder / "client")
@@ -59,9 +93,12 @@ def publish(project: str, folder: Path, url: str, token: str | None, data: Path 
             files.write(folder / "client" / name, (STATIC / "client" / name).read_bytes())
     if data is None:
         with RemoteServer(url, token) as server:
-            _from_server(server, project, folder)
+            if granted is None:
+                _from_server(server, project, folder)
+            else:
+                _role_from_server(server, project, folder, granted)
     else:
-        asyncio.run(_from_data(data, project, folder))
+        asyncio.run(_from_data(data, project, folder, granted))
 
 
 def _from_server(server: RemoteServer, project: str, folder: Path) -> None:
@@ -81,13 +118,36 @@ def _from_server(server: RemoteServer, project: str, folder: Path) -> None:
         attempt()
 
 
-async def _from_data(data: Path, project: str, folder: Path) -> None:
+def _role_from_server(server: RemoteServer, project: str, folder: Path, role: GrantedRole) -> None:
+    found = server.project(project)
+    with server.stream(f"/v1/projects/{found['id']}/db?{urlencode({'role': role_text(role)})}") as response:
+        headers = response.headers
+        version, size = (int(headers[f"sharelite-{name}"]) for name in ("version", "size"))
+        described = _describe_part(found["id"], headers["sharelite-epoch"], version, size, role)
+        write(folder, found["title"], described, response.pieces())
+
+
+def _describe_part(project: str, epoch: str, version: int, size: int, role: GrantedRole) -> dict[str, Any]:
+    """Like a snapshot, but without `seq`. Its hash is known only when it is written."""
+    position = {"project": project, "epoch": epoch, "version": version}
+    return {**position, "size": size, "page_size": PAGE_SIZE, "role": role.name}
+
+
+async def _from_data(data: Path, project: str, folder: Path, role: GrantedRole | None) -> None:
     app = create_app(data)
     async with app.running():
         backend: Backend = app.state.backend
         catalog = backend.catalog
         record = catalog.projects.resolve(project)
-        async with catalog.hold(record.id) as opened:
+        async with catalog.hold(record.id) as opened, AsyncExitStack() as stack:
+            if role is not None:
+                access = ProjectAccess(backend.services, APPLICATION, record)
+                file = (await LoadAccess(access, view_as=ViewAs(role, None)).database(None, stack)).file
+                if isinstance(file, ScopeFile):
+                    described = _describe_part(record.id, opened.epoch, file.version, file.size, role)
+                    with gzip.open(file.path) as content:
+                        write(folder, record.shown_title, described, iter(partial(content.read, CHUNK), b""))
+                    return
             snapshot = await opened.snapshot()
             try:
                 _write_snapshot(folder, record.shown_title, snapshot, catalog.snapshot_stores.chunks)
@@ -108,33 +168,33 @@ def write(
     folder: Path, title: str, snapshot: dict[str, Any], pieces: Iterable[bytes], files: Files | None = None
 ) -> None:
     """Write and verify the database file, then latest.json, which is therefore always valid. Raises Damaged if the
-    content does not match its hash."""
+    content does not match its size, or its hash if `snapshot` has one."""
     files = files or Files()
-    file = f"{snapshot['version']}-{snapshot['hash']}.db"
     files.make_folder(folder)
-    path = folder / file
-    temporary = folder / f".{file}.new"
+    temporary = folder / f".{snapshot['version']}-{snapshot.get('hash') or secrets.token_hex(8)}.db.new"
     digests = hashlib.sha256()
     size = 0
     try:
         with progress_bar() as progress, temporary.open("wb") as out:
-            bar = progress.add_task(file[:20], total=snapshot["size"])
+            bar = progress.add_task(f"version {snapshot['version']}", total=snapshot["size"])
             for chunk in _chunks(pieces):
                 digests.update(hashlib.sha256(chunk).digest())
                 size += len(chunk)
                 out.write(chunk)
                 progress.advance(bar, len(chunk))
+        snapshot = {"hash": digests.hexdigest(), **snapshot}
+        file = f"{snapshot['version']}-{snapshot['hash']}.db"
         if digests.hexdigest() != snapshot["hash"] or size != snapshot["size"]:
             raise Damaged(file, "the download does not match the hash of the snapshot; try again")
         files.sync(temporary)
-        files.rename(temporary, path)
+        files.rename(temporary, folder / file)
     finally:
         temporary.unlink(missing_ok=True)
     files.sync_folder(folder)
-    members = ("project", "epoch", "version", "seq", "size", "page_size", "hash")
-    latest = {"format": FORMAT, "title": title, "url": file, **{member: snapshot[member] for member in members}}
+    members = {name: snapshot[name] for name in LATEST_MEMBERS if name in snapshot}
+    latest = {"format": FORMAT, "title": title, "url": file, **members}
     files.write(folder / LATEST, json.dumps(latest, indent=2).encode() + b"\n")
-    click.echo(str(path))
+    click.echo(str(folder / file))
 
 
 def _chunks(pieces: Iterable[bytes]) -> Iterator[bytes]:
