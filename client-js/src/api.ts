@@ -284,9 +284,10 @@ export interface SkippedPath {
   /**
    * `changed`: it was written again since. `not_found`: its row was deleted. `exists`: a row with the same key exists again.
    * `referenced`: rows of other users refer to it. `unknown`: the contract no longer has it. `rejected`: the contract or the
-   * server does not allow the change.
+   * server does not allow the change. `outside_selection`: it needs a row that the selection leaves out. The step stays
+   * where it is, and can be undone after `select` has loaded the row.
    */
-  reason: 'changed' | 'not_found' | 'exists' | 'referenced' | 'unknown' | 'rejected';
+  reason: 'changed' | 'not_found' | 'exists' | 'referenced' | 'unknown' | 'rejected' | 'outside_selection';
   /** More details for the user, if there are any. */
   message?: string;
 }
@@ -329,7 +330,8 @@ export interface UndoManager {
   stopCapturing(): void;
   /**
    * Adds a rollback or merge that you just made (`createHistory`) to the undo steps, by its version. Resolves to true once
-   * it can be undone, or to false if the commit was too large for the changefeed.
+   * it can be undone, or to false if the commit was too large for the changefeed or the store holds only a part of the
+   * project.
    */
   adopt(version: number): Promise<boolean>;
   /** Combines all mutations into one step until you call the returned function. */
@@ -503,7 +505,10 @@ export interface Store<P = Registered> {
    * cannot be reached. Of several calls, the last one wins; a call that it overtakes settles together with it.
    */
   select(only?: RowSelection<P>): Promise<void>;
-  /** Calls a server function. Its changes appear when its commit arrives. */
+  /**
+   * Calls a server function. Its changes appear when its commit arrives. They can be undone only if the store holds the
+   * whole project.
+   */
   call(name: string, args: Record<string, unknown>): Sent;
   /** Opens a draft for the whole project, or for what is at and below the given paths. */
   draft<K extends string>(scope?: PathOf<P, K> | readonly PathOf<P, K>[], options?: DraftOptions): Draft<P>;

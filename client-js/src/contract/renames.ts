@@ -2,10 +2,11 @@
  * Follows tables and properties through the changes of a contract, so that paths, edits and undo steps from before
  * still mean the same thing. A name alone does not identify anything: a later contract may use it for something else.
  */
-import type { Value } from '../api.js';
-import { decodeValue, row } from '../capture/wire.js';
+import type { RowSelection, Value } from '../api.js';
+import { decodeValue, isObject, row } from '../capture/wire.js';
 import type { Operation, Row } from '../core/core-types.js';
 import { Real, type Cell } from '../engine/types.js';
+import { StoreError } from '../errors.js';
 import {
   propertyOf,
   topTableOf,
@@ -39,7 +40,7 @@ export function within(branch: Branch, path: readonly string[]): Node | undefine
 }
 
 /** The changes after the contract with this stamp or hash. undefined if the project never had it. */
-function changesSince({ hash, changes }: Contract, stamp: string): NameChanges[] | undefined {
+function changesSince({ hash, changes }: Pick<Contract, 'hash' | 'changes'>, stamp: string): NameChanges[] | undefined {
   const [digest, since] = stamp.split('@');
   const found = [...changes.map(({ former }) => former), hash].flatMap((each, at) => (each === digest ? [at] : []));
   const at = found.findLast((each) => String(changes[each - 1]?.version ?? 0) === since) ?? found.at(-1);
@@ -150,6 +151,34 @@ export function renamed<T extends Operation>(contract: Contract, operation: T, b
   };
   const now = [op, present, key, ...rows.map((cells) => cells && translate(cells as Row))] as unknown as T;
   return present === name && rows.every((cells, at) => cells === now[3 + at]) ? operation : now;
+}
+
+/**
+ * A selection that was made under the contract with this stamp, with the present names. Throws StoreError
+ * `contract_changed` if it tests a property that was dropped.
+ */
+export function renamedSelection(
+  only: RowSelection,
+  contract: Pick<Contract, 'hash' | 'changes'>,
+  stamp: string,
+): RowSelection {
+  const changes = changesSince(contract, stamp) ?? [];
+  const translate = (table: string, condition: unknown): unknown => {
+    if (Array.isArray(condition)) return condition.map((each) => translate(table, each));
+    if (!isObject(condition)) return condition;
+    const tests = Object.entries(condition).map(([column, test]) => {
+      const { name, isKept } = follow(changes, table, column);
+      if (isKept) return [name, test];
+      const problem = `the selection names ${table}.${column}, which the contract no longer has`;
+      throw new StoreError('contract_changed', `${problem}; call \`select\` with another one`);
+    });
+    return Object.fromEntries(tests);
+  };
+  const tables = Object.entries(only).flatMap(([table, condition]) => {
+    const { name, isKept } = follow(changes, table);
+    return isKept ? [[name, translate(table, condition)]] : [];
+  });
+  return Object.fromEntries(tables) as RowSelection;
 }
 
 /** Puts the values that upgrades have stored in place of NULL. A whole row omits its NULLs. */

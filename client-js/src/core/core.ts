@@ -5,10 +5,11 @@
  * rolls everything back, applies the server's commits, and applies the rest again. The core is synchronous and has no
  * I/O, clock or randomness.
  */
+import { keyText, row } from '../capture/wire.js';
 import type { Db } from '../engine/types.js';
 import { Confirmed } from './confirmed.js';
 import { type UnappliedEdit, CoreDraft } from './core-draft.js';
-import { reversed } from './net-changes.js';
+import { idOf, reversed } from './net-changes.js';
 import type { Position } from './position.js';
 import { readRow } from './core-rows.js';
 import type { References } from './references.js';
@@ -50,7 +51,7 @@ export class Core {
     isScoped = false,
   ) {
     this.confirmed = new Confirmed(db, isScoped);
-    this.stack = new Stack(db, this.tables);
+    this.stack = new Stack(db, this.tables, isScoped);
   }
 
   get version(): number {
@@ -237,6 +238,25 @@ export class Core {
   row(table: string, key: Key): Row | undefined {
     const info = this.tables.get(table);
     return info && readRow(this.db, info, key);
+  }
+
+  /** A row as it is below all drafts. `drafted`: only a draft has it. */
+  rowBelowDrafts(table: string, key: Key): Row | 'drafted' | undefined {
+    const id = idOf(['u', table, key]);
+    let found: Row | 'drafted' | undefined = this.row(table, key);
+    for (const draft of this.stack.drafts.toReversed()) {
+      const entry = draft.net.entries.get(id);
+      if (entry === undefined) continue;
+      const above: Row | undefined = entry.whole || found === 'drafted' ? undefined : found;
+      found = entry.before ? row(Object.entries({ ...above, ...entry.old })) : 'drafted';
+    }
+    return found;
+  }
+
+  /** Whether a pending mutation changes a row. */
+  isPending(table: string, key: Key): boolean {
+    const text = keyText(key);
+    return this.stack.layers.some(({ touched }) => touched.get(table)?.has(text));
   }
 
   get references(): References {

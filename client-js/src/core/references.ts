@@ -48,12 +48,24 @@ export class References {
   /** Whether these changes, which are not applied yet, could leave a reference without its target. */
   mayDangle(changes: readonly Change[]): boolean {
     return changes.some(([op, name, key, now]) =>
-      this.outgoing.get(name)?.some(({ columns, target, targetColumns }) => {
-        if (op !== 'i') return op === 'u' && columns.some((column) => column in now);
-        const values = this.valuesBefore(name, key, now, columns);
-        return !values.includes(null) && !this.exists(target, targetColumns, values);
-      }),
+      this.outgoing
+        .get(name)
+        ?.some((reference) =>
+          op === 'i'
+            ? this.dangles(reference, key, now)
+            : op === 'u' && reference.columns.some((column) => column in now),
+        ),
     );
+  }
+
+  /** The references of a row whose targets are missing. `cells` does not include the key. */
+  dangling(name: string, key: Key, cells: Row): Reference[] {
+    return (this.outgoing.get(name) ?? []).filter((reference) => this.dangles(reference, key, cells));
+  }
+
+  private dangles({ table, columns, target, targetColumns }: Reference, key: Key, cells: Row): boolean {
+    const values = this.valuesBefore(table, key, cells, columns);
+    return !values.includes(null) && !this.exists(target, targetColumns, values);
   }
 
   /** Throws `CannotApply` with code `reference`. */

@@ -2,10 +2,12 @@
  * The layers above the confirmed rows, and how they are removed and applied again: pending mutations in a transaction
  * that is always open, and each draft in a savepoint above them.
  */
-import { isSameId } from '../capture/wire.js';
+import { isSameId, keyText } from '../capture/wire.js';
 import type { Db } from '../engine/types.js';
 import { splitFailure, type CoreDraft } from './core-draft.js';
 import { Edits } from './core-edits.js';
+import { CannotApply } from './core-errors.js';
+import { readRow } from './core-rows.js';
 import { merge, touch } from './touched.js';
 import type {
   Check,
@@ -44,6 +46,7 @@ export class Stack {
   constructor(
     private readonly db: Db,
     private tables: ReadonlyMap<string, TableInfo>,
+    private readonly isScoped: boolean,
   ) {
     this.edits = new Edits(db, tables);
     this.begin();
@@ -139,13 +142,30 @@ export class Stack {
 
   private reapplyDraft(draft: CoreDraft, rebased: RebaseResult): void {
     this.db.run(draft.begin);
-    const whole = this.edits.reapply(draft.net.intents());
-    const parts = this.edits.reapply(whole.failures.flatMap(splitFailure));
+    const whole = this.reapplyDrafted(draft.net.intents());
+    const parts = this.reapplyDrafted(whole.failures.flatMap(splitFailure));
     const effects = [...whole.effects, ...parts.effects];
     for (const { operation, error } of parts.failures) draft.skip(operation, error);
     draft.refresh(draft.net.intents(), effects);
     this.retry(draft);
     merge(rebased.touched, draft.touched);
+  }
+
+  /** In a scope, a missing row may only have left. Its deletion fails, so that the draft keeps it until the row returns. */
+  private reapplyDrafted(operations: readonly Operation[]): ReturnType<Edits['reapply']> {
+    if (!this.isScoped) return this.edits.reapply(operations);
+    const isGone = ([op, name, key]: Operation): boolean => {
+      const table = this.tables.get(name);
+      return op === 'd' && table?.key.length === key.length && readRow(this.db, table, key) === undefined;
+    };
+    const gone = new Set(operations.filter(isGone));
+    const { failures, effects } = this.edits.reapply(operations.filter((operation) => !gone.has(operation)));
+    for (const operation of gone) {
+      const [, table, key] = operation;
+      const error = new CannotApply('not_found', `there is no ${table} ${keyText(key)}`, table, key);
+      failures.push({ operation, error });
+    }
+    return { failures, effects };
   }
 
   /**
@@ -160,7 +180,7 @@ export class Stack {
   /** Applies the unapplied edits that fit again. */
   private retry(draft: CoreDraft): void {
     if (draft.unapplied.length === 0) return;
-    const { failures, effects } = this.edits.reapply(draft.unapplied.map(({ operation }) => operation));
+    const { failures, effects } = this.reapplyDrafted(draft.unapplied.map(({ operation }) => operation));
     if (draft.retried(new Map(failures.map(({ operation, error }) => [operation, error])), effects)) this.retry(draft);
   }
 

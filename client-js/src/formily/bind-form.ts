@@ -68,7 +68,9 @@ class FormBinding implements BoundForm {
   private cachedNode: { document: unknown; node: FieldNode } | undefined;
   /** True while a value from the store is set in the form, so that it is not written back. */
   private isSyncing = false;
-  private rights = '';
+  private role: string | undefined;
+  /** Whether the fields were last locked by rules. undefined until they are first locked. */
+  private hadRules: boolean | undefined;
   /** Address of the field whose text is being stored as a number. It keeps showing the text. */
   private typingAddress: string | undefined;
   /** Addresses of read-only fields. */
@@ -256,12 +258,12 @@ class FormBinding implements BoundForm {
     field.setPattern(locked ? 'readOnly' : undefined);
   }
 
-  /** The user's role and rights can change at any time. */
+  /** The user's role can change at any time. Rules also depend on other rows, such as the parent of a nested one. */
   private applyRights(): void {
     const { role, rules } = this.store.status;
-    const rights = JSON.stringify([role, rules]);
-    if (rights === this.rights) return;
-    this.rights = rights;
+    if (role === this.role && rules === undefined && this.hadRules === false) return;
+    this.role = role;
+    this.hadRules = rules !== undefined;
     this.form.setPattern(this.store.canWrite() ? 'editable' : 'readOnly');
     this.updateFields();
   }

@@ -1,5 +1,5 @@
 /** A loaded project: its database and core, its contract, and everything derived from the contract. */
-import type { Tree } from '../api.js';
+import type { RowSelection, Tree } from '../api.js';
 import { Core } from '../core/core.js';
 import { Diverged } from '../core/core-errors.js';
 import type { ServerCommit, Rename } from '../core/core-types.js';
@@ -54,6 +54,11 @@ export class LoadedProject {
       if (error instanceof StoreError) throw error;
       throw new StoreError('bad_file', `the server sent an invalid project database: ${(error as Error).message}`);
     }
+  }
+
+  /** The selection, unless the store holds the whole project despite it. */
+  get selection(): RowSelection | undefined {
+    return this.scope.signature === undefined ? undefined : this.scope.only;
   }
 
   /** Translates operations that were written for the contract with this stamp. */

@@ -131,7 +131,7 @@ export class Reload {
   }
 }
 
-/** After `bad_request` and `too_large`, `select` can still load another selection. */
+/** After the last four, `select` can still load another selection. */
 const FINAL = new Set([
   'unauthenticated',
   'forbidden',
@@ -139,7 +139,9 @@ const FINAL = new Set([
   'foreign_client',
   'invalid_link',
   'bad_request',
+  'contract_changed',
   'too_large',
+  'project_too_large',
 ]);
 
 function statusError(error: Error, otherwise: string): NonNullable<Status['error']> {

@@ -4,8 +4,9 @@
  */
 import type { Key, RuleCondition, RuleTest, ValidationError, WriteRule } from '../api.js';
 import { allEqual, quoted } from '../capture/quote-sql.js';
-import { keyText } from '../capture/wire.js';
+import { keyText, row } from '../capture/wire.js';
 import type { Cell, Change, Row } from '../core/core-types.js';
+import type { Reference } from '../core/references.js';
 import { StoreError } from '../errors.js';
 import type { Place } from '../paths/place.js';
 import { canEdit, type Identity } from '../sync/server-messages.js';
@@ -39,17 +40,23 @@ export class Rights {
     );
   }
 
-  /** Whether the user may write at a place: add rows to a list, delete a row or change a property. */
+  /**
+   * Whether the user may write at a place: add rows to a list, delete a row or change a property. Drafts do not count,
+   * or a wrong input would lock the field in which it must be corrected.
+   */
   at(place: Place): boolean {
     if (this.identity.rules === undefined) return this.any;
     const { name } = place.table;
     if (place.kind === 'list') return this.allows(name, undefined, this.cells(name, place.parent, undefined));
-    const cells = this.cells(name, place.key, this.loaded.core.row(name, place.key) ?? {});
-    if (place.kind === 'row') return this.allows(name, undefined, cells);
+    const { key } = place;
+    const found = this.loaded.core.rowBelowDrafts(name, key);
+    const cells = this.cells(name, key, found === 'drafted' ? undefined : (found ?? {}));
+    const fixed = found === undefined || found === 'drafted' ? [] : this.referencesOutside(name, key, found);
+    if (place.kind === 'row') return fixed.length === 0 && this.allows(name, undefined, cells);
     return (place.kind === 'leaf' ? [place.node] : place.node.leaves).every(({ column, updates }) =>
       updates === undefined
-        ? this.allows(name, column, cells)
-        : this.allows(updates.name, undefined, this.cells(updates.name, place.key, undefined)),
+        ? this.allows(name, column, cells) && !fixed.some(({ columns }) => columns.includes(column))
+        : this.allows(updates.name, undefined, this.cells(updates.name, key, undefined)),
     );
   }
 
@@ -88,19 +95,37 @@ export class Rights {
     } else if (!mayChange(rule, undefined))
       return refuse(`${role} may not ${op === 'i' ? 'insert into' : 'delete from'} ${table}`);
     const { read, write, selected } = rule!;
-    if ([read, write, selected].every(isAlways)) return [];
+    if (this.identity.scope === undefined && [read, write, selected].every(isAlways)) return [];
 
     const name = `${table} ${keyText(key)}`;
     const current = (op === 'u' ? this.loaded.core.row(table, key) : now) ?? {};
+    const before = row(Object.entries({ ...current, ...old }));
     // The store had the row, so it was readable and selected. The edit may have removed the rows that it referred to.
     const mayHaveExisted: MayExist = (target) => this.hasSelection || changedTables.has(target);
-    if (op !== 'i' && !this.meets(write, this.cells(table, key, { ...current, ...old }), mayHaveExisted))
+    if (op !== 'i' && !this.meets(write, this.cells(table, key, before), mayHaveExisted))
       return refuse(`${role} may not write ${name}`);
-    if (op === 'd') return [];
-    const after = this.cells(table, key, current);
-    if (!this.isWritable(rule!, after)) return refuse(`${role} may not write ${name} with these values`);
-    if (this.meets(selected, after, () => false)) return [];
+    const after = op === 'd' ? undefined : this.cells(table, key, current);
+    if (after && !this.isWritable(rule!, after)) return refuse(`${role} may not write ${name} with these values`);
+    const removed = (op === 'i' ? [] : this.referencesOutside(table, key, before)).find(
+      ({ columns, target }) => !changedTables.has(target) && (now === null || columns.some((column) => column in now)),
+    );
+    // With both a role that hides something and a selection, only the server knows which of them is at fault.
+    if (removed && !(this.hasSelection && this.identity.hides)) {
+      const [code, where] = this.hasSelection
+        ? (['outside_selection', 'outside the selection; select that row too'] as const)
+        : (['forbidden', `that ${role} cannot see, so this reference must stay`] as const);
+      const message = `${name} refers to a row of ${removed.target} ${where}`;
+      return [{ code, message, table, key, pointer: pointerTo(removed.columns[0]!) }];
+    }
+    if (after === undefined || this.meets(selected, after, () => false)) return [];
     return refuse(`${name} would be outside the selection; select its new place too`, 'outside_selection');
+  }
+
+  /** These references cannot be removed, because undo could not set them again. A pending one may just be wrong. */
+  private referencesOutside(table: string, key: Key, cells: Row): Reference[] {
+    const { core } = this.loaded;
+    const dangling = this.identity.scope === undefined ? [] : core.references.dangling(table, key, cells);
+    return dangling.length > 0 && core.isPending(table, key) ? [] : dangling;
   }
 
   /** `column`: undefined for inserting or deleting the row. */
@@ -135,17 +160,18 @@ export class Rights {
     if (key === undefined) return mayExist(target.name);
     // A row that the store has is readable and selected. Only the parent of a nested row must be writable.
     const rule = test.writable ? this.rule(target.name) : undefined;
-    if (rule === undefined) return true;
-    return this.meets(rule.write, this.cells(target.name, key, this.loaded.core.row(target.name, key)), mayExist);
+    if (rule === undefined || isAlways(rule.write)) return true;
+    const parent = this.loaded.core.rowBelowDrafts(target.name, key);
+    return this.meets(rule.write, this.cells(target.name, key, parent === 'drafted' ? undefined : parent), mayExist);
   }
 
   /** `key` may be only the beginning of a key. Rules can be ahead of the contract here, and name unknown columns. */
-  private cells(name: string, key: Key, row: Row | undefined): Cells {
+  private cells(name: string, key: Key, known: Row | undefined): Cells {
     const table = this.loaded.core.tables.get(name)!;
     return (column) => {
       if (table.key.includes(column)) return key[table.key.indexOf(column)];
-      if (row === undefined || !table.types.has(column)) return undefined;
-      return Object.hasOwn(row, column) ? row[column] : null;
+      if (known === undefined || !table.types.has(column)) return undefined;
+      return Object.hasOwn(known, column) ? known[column] : null;
     };
   }
 
@@ -155,7 +181,7 @@ export class Rights {
   }
 
   private get hasSelection(): boolean {
-    return this.loaded.scope.only !== undefined;
+    return this.loaded.selection !== undefined;
   }
 }
 

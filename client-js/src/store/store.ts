@@ -21,7 +21,7 @@ import type {
 import { keyText } from '../capture/wire.js';
 import type { ServerCommit, RebaseResult, Writer } from '../core/core-types.js';
 import type { Contract } from '../contract/model.js';
-import { tableSince } from '../contract/renames.js';
+import { renamedSelection, tableSince } from '../contract/renames.js';
 import { defined } from '../defined.js';
 import { withPaths } from '../paths/error-paths.js';
 import { changedPaths } from '../paths/build-paths.js';
@@ -80,6 +80,7 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
   readonly connection: ServerConnection;
   private readonly reloading: Reload;
   private readonly source: RowSource;
+  private readonly http: Http;
   readonly outbox: Outbox;
   readonly platform: Platform;
   readonly channel: WindowChannel | undefined;
@@ -88,6 +89,7 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
   /** The store does not connect until `connection.start` is called. */
   constructor({ source, opened: { loaded, identity }, http, outbox, platform, channel }: StoreParts) {
     this.source = source;
+    this.http = http;
     this.loaded = loaded;
     this.outbox = outbox;
     this.platform = platform;
@@ -340,9 +342,9 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
   // Called by the connection.
 
   position(): FeedPosition {
-    const { core, contract, scope } = this.loaded;
+    const { core, contract, scope, selection } = this.loaded;
     const { version: cursor, digest, epoch } = core.position;
-    return { cursor, digest, epoch, contract: contract.hash, only: scope.only, loaded: scope.signature };
+    return { cursor, digest, epoch, contract: contract.hash, only: selection, loaded: scope.signature };
   }
 
   accepts(identity: Identity): boolean {
@@ -433,7 +435,8 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
   }
 
   async currentSelection(): Promise<RowSelection | undefined> {
-    return this.loaded.scope.only;
+    const { scope, contract } = this.loaded;
+    return scope.only && renamedSelection(scope.only, await this.http.contract(this.project), contract.stamp);
   }
 
   /**

@@ -72,7 +72,7 @@ export class WritePath {
     const { origin, options } = request;
     const isDraft = origin === 'draft';
     this.mustBeWritable(options);
-    const { core, contract, scope } = this.host.loaded;
+    const { core, contract, selection } = this.host.loaded;
 
     // 1. Apply the edit in a savepoint. Validate and encode it there, so that an error still rolls it back.
     let body: string | undefined;
@@ -80,7 +80,7 @@ export class WritePath {
       const arranged = isDraft ? changes : (request.arrange?.(changes) ?? changes);
       this.validate({ changes: arranged, touched });
       if (arranged.length > 0 || options.expect?.length)
-        body = textOf(pushBody(contract.stamp, arranged, core.tables, options, scope.only));
+        body = textOf(pushBody(contract.stamp, arranged, core.tables, options, selection));
     };
     const edited = this.guarded(() =>
       isDraft
@@ -139,7 +139,7 @@ export class WritePath {
     try {
       return fn();
     } catch (error) {
-      throw this.withPaths(asStoreError(error));
+      throw this.explained(asStoreError(error));
     } finally {
       this.busy = false;
     }
@@ -160,9 +160,12 @@ export class WritePath {
     if (this.host.closed) throw new StoreError('closed', 'the store is closed');
   }
 
-  private withPaths(error: unknown): unknown {
+  private explained(error: unknown): unknown {
     if (!(error instanceof StoreError) || error.errors.length === 0) return error;
-    return new StoreError(error.code, error.message, withPaths(this.host.loaded.contract, error.errors));
+    const { contract, selection } = this.host.loaded;
+    const mayBeUnselected = selection !== undefined && /^(not_found|reference)$/.test(error.code);
+    const message = mayBeUnselected ? `${error.message} (the store holds only the selected rows)` : error.message;
+    return new StoreError(error.code, message, withPaths(contract, error.errors));
   }
 }
 

@@ -3,6 +3,7 @@
  */
 import type { OpenOptions, RowSelection } from '../api.js';
 import { skippedOf } from '../capture/wire.js';
+import type { Contract } from '../contract/model.js';
 import { defined } from '../defined.js';
 import { StoreError } from '../errors.js';
 import { explainForLink } from './link-token.js';
@@ -18,6 +19,9 @@ type Json = Record<string, unknown>;
 
 /** Milliseconds after which another cluster node is tried, if there is one. */
 const FAILOVER_TIMEOUT_MS = 10_000;
+
+/** SQLite's limit for a database in memory (SQLITE_MEMDB_DEFAULT_MAXSIZE). */
+const MAX_FILE_BYTES = 2 ** 30;
 
 /** The workspace of names and requests that do not give one. */
 export const DEFAULT_WORKSPACE = 'default';
@@ -74,6 +78,11 @@ export class Http {
     return (await this.json<{ contract: string }>('GET', `/projects/${encodeURIComponent(project)}/tables`)).contract;
   }
 
+  /** The hash of the project's contract, and the changes that led to it. */
+  contract(project: string): Promise<Pick<Contract, 'hash' | 'changes'>> {
+    return this.json('GET', `/projects/${encodeURIComponent(project)}/contract`);
+  }
+
   /** Loads the database with the user's scope. The file contains its version; the header only repeats it. */
   async file(project: string, selection?: RowSelection): Promise<ProjectFile> {
     const text = selection === undefined ? undefined : textOf(selection);
@@ -84,7 +93,7 @@ export class Http {
       withQuery(`/projects/${encodeURIComponent(project)}/db`, { only: text }),
       async (response) => {
         const rights = JSON.parse(response.headers.get('sharelite-rights') ?? '{}') as Json;
-        const bytes = new Uint8Array(await response.arrayBuffer());
+        const bytes = await readFile(response, only !== undefined);
         const scope = defined({ only, signature: response.headers.get('sharelite-loaded') ?? undefined });
         return { project, bytes, identity: readIdentity(rights), scope };
       },
@@ -166,6 +175,22 @@ export class Http {
       }
     }
   }
+}
+
+/** Rejects with StoreError `project_too_large`, before the download if the server says how large the file is. */
+async function readFile(response: Response, hasSelection: boolean): Promise<Uint8Array<ArrayBuffer>> {
+  let size = Number(response.headers.get('sharelite-size') ?? response.headers.get('content-length'));
+  if (size > MAX_FILE_BYTES) await response.body?.cancel();
+  else {
+    const bytes = new Uint8Array(await response.arrayBuffer());
+    size = bytes.length;
+    if (size <= MAX_FILE_BYTES) return bytes;
+  }
+  const [what, advice] = hasSelection
+    ? ['selection', 'select fewer rows with `only`']
+    : ['project', 'open a part of it with the option `only`'];
+  const sizes = `it has ${Math.ceil(size / 2 ** 20)} MiB, and a store holds at most ${MAX_FILE_BYTES / 2 ** 20} MiB`;
+  throw new StoreError('project_too_large', `the ${what} is too large to load whole: ${sizes}; ${advice}`);
 }
 
 /** For `acme/Plan`: the path of the projects in `acme`, and `Plan`. */

@@ -2,7 +2,7 @@
  * Decides which parts of a step can be undone now: only values that have not changed since. The rest is returned with
  * the reason.
  */
-import type { Expectation, Store, Value } from '../api.js';
+import type { Expectation, SkippedPath, Store, Value } from '../api.js';
 import { sameCell } from '../capture/capture.js';
 import { allEqual, quoted } from '../capture/quote-sql.js';
 import { keyText, row } from '../capture/wire.js';
@@ -18,12 +18,7 @@ import { Real, type Db } from '../engine/types.js';
 import { memo } from '../memo.js';
 import { RowValidator } from '../validate/row-validator.js';
 
-/**
- * `changed`: it was written again since. `not_found`: its row was deleted. `exists`: a row with the same key exists again.
- * `referenced`: other rows refer to it. `unknown`: the contract no longer has it or its key. `rejected`: the contract or the
- * server does not allow the change.
- */
-export type Reason = 'changed' | 'not_found' | 'exists' | 'referenced' | 'unknown' | 'rejected';
+export type Reason = SkippedPath['reason'];
 
 export interface SkippedChange {
   change: Change;

@@ -25,6 +25,8 @@ export interface Step {
   /** Time of its last write, in milliseconds. */
   at: number;
   writes: StepMutation[];
+  /** The newest selection, as JSON, that is known to include all its rows. */
+  selection?: string | undefined;
   /** The step that this one has undone or redone. */
   reverses?: Step;
 }
@@ -79,13 +81,19 @@ export function reverse(step: Step, contract: Contract): Change[] {
 
 /**
  * Replaces the changes of a write with those that the server applied. Their old values differ if another client's
- * commit came first.
+ * commit came first. Under another `selection`, the commit may lack rows, and show an update as an insert.
  */
-export function confirm(steps: readonly Step[], id: MutationId, changes: readonly Change[], contract: Contract): void {
-  for (const { writes } of steps.toReversed()) {
+export function confirm(
+  steps: readonly Step[],
+  id: MutationId,
+  changes: readonly Change[],
+  contract: Contract,
+  selection?: string,
+): void {
+  for (const { writes, selection: own } of steps.toReversed()) {
     const write = writes.findLast((one) => isSameId(one.id, id));
     // If the contract has changed since the write, the commit may have been made for either one.
-    if (write !== undefined && isFor(write, contract)) write.changes = netInOrder(changes);
+    if (write !== undefined && isFor(write, contract) && own === selection) write.changes = netInOrder(changes);
     if (write !== undefined) return;
   }
 }

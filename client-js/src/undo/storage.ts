@@ -30,13 +30,15 @@ export function decode(text: string, contract: Contract): Stacks {
 interface StoredStep {
   tag?: string;
   at: number;
+  selection?: string;
   writes: { id?: MutationId; changes: unknown[] }[];
 }
 
-function decodeStep({ tag, at, writes }: StoredStep, contract: Contract | string): Step {
+function decodeStep({ tag, at, selection, writes }: StoredStep, contract: Contract | string): Step {
   return {
     ...(tag === undefined ? {} : { tag }),
     at,
+    selection,
     writes: writes.map(({ id, changes }) => ({ id, contract, changes: changes.map(decodeChange) })),
   };
 }
@@ -65,5 +67,5 @@ function encodeStep(step: Step, { core, contract }: Project, pending: ReadonlySe
       ),
     }),
   );
-  return JSON.stringify({ tag: step.tag, at: step.at, writes });
+  return JSON.stringify({ tag: step.tag, at: step.at, selection: step.selection, writes });
 }

@@ -23,7 +23,7 @@ import {
 } from './plan.js';
 import { decode, encode } from './storage.js';
 import type { AddedMutation } from '../store/writing.js';
-import { confirm, isFor, netInOrder, removeWrite, reverse, type Step } from './steps.js';
+import { changesOf, confirm, isFor, netInOrder, removeWrite, reverse, type Step, type StepMutation } from './steps.js';
 
 const DEFAULT_DEPTH = 200;
 const CAPTURE_TIMEOUT = 1000;
@@ -31,6 +31,9 @@ const CAPTURE_TIMEOUT = 1000;
 const PERSIST_INTERVAL_MS = 500;
 /** How often an undo is repeated after conflicts with other users before it gives up. */
 const MAX_RETRIES = 5;
+
+/** The errors of an undo that needs rows outside the selection. */
+const UNSELECTED_CODES = new Set(['outside_selection', 'reference']);
 
 type StackName = 'undos' | 'redos';
 
@@ -69,6 +72,8 @@ class UndoHistory implements UndoManager {
   private readonly cleanup: (() => void)[];
   private readonly persistThrottle: Throttle;
   private isStored = true;
+  /** The loaded project when the steps were last compared with its selection. */
+  private checked: PluginHost['loaded'];
 
   constructor(
     private readonly store: Store,
@@ -76,12 +81,14 @@ class UndoHistory implements UndoManager {
     private readonly options: UndoOptions,
   ) {
     const { channel, timers } = host;
+    this.checked = host.loaded;
     if (channel?.steps) this.replace(channel.steps);
     this.persistThrottle = new Throttle(timers, PERSIST_INTERVAL_MS, () => this.persist());
     this.cleanup = [
       host.onWritten((written) => this.onLocalWrite(written)),
       host.onCommits((commits) => commits.forEach((commit) => this.onCommit(commit))),
       store.on('rejected', (outcome) => this.onRejected(outcome)),
+      store.on('status', () => this.followSelection()),
       store.on('contract', () => this.schedulePersist()),
       ...(channel
         ? [
@@ -125,7 +132,7 @@ class UndoHistory implements UndoManager {
   adopt(version: number): Promise<boolean> {
     return new Promise((resolve) =>
       this.host.atVersion(version, () => {
-        const commit = this.restored?.v === version ? this.restored : undefined;
+        const commit = this.restored?.v === version && this.seesWholeCommits ? this.restored : undefined;
         if (commit?.id !== undefined) {
           this.stopCapturing();
           this.record({ id: commit.id, origin: 'local', tag: commit.tag ?? commit.kind, changes: net(commit.changes) });
@@ -167,8 +174,9 @@ class UndoHistory implements UndoManager {
 
   private move(from: StackName, to: StackName): UndoResult {
     const step = this[from].at(-1);
-    if (step === undefined) return { done: false, confirmed: Promise.resolve(false), paths: [], skipped: [] };
+    if (step === undefined) return notDone();
     const undone = this.revertStep(step, to);
+    if (isUnselected(undone)) return undone;
     this[from] = this[from].filter((one) => one !== step);
     this.isCapturing = false;
     const { id, changes } = this[to].at(-1)?.writes[0] ?? {};
@@ -195,6 +203,8 @@ class UndoHistory implements UndoManager {
     );
     const changes = textUndos.get(this.store)?.adapt(reversed) ?? reversed;
     const excluded = new Map<string, string>();
+    // Under the step's own selection, a missing row was deleted or moved away by another user.
+    const mayLackRows = this.selection !== undefined && this.selection !== step.selection;
     for (;;) {
       let planned: UndoPlan = { operations: [], expect: [], skipped: [] };
       try {
@@ -204,6 +214,8 @@ class UndoHistory implements UndoManager {
           options,
           edit: (writer) => {
             planned = plan(contract, changes, core, new Set(excluded.keys()));
+            const isIncomplete = planned.skipped.some(({ reason }) => reason === 'not_found');
+            if (mayLackRows && isIncomplete) throw new StoreError('outside_selection', 'a row is missing');
             options.expect = planned.expect;
             if (planned.operations.length > 0) writer.applyAll(planned.operations);
           },
@@ -224,9 +236,44 @@ class UndoHistory implements UndoManager {
           ...(mutated === undefined ? {} : { sent: mutated.sent }),
         };
       } catch (error) {
+        if (mayLackRows && error instanceof StoreError && UNSELECTED_CODES.has(error.code)) {
+          const skipped = changes.map((change): SkippedChange => ({ change, reason: 'outside_selection' }));
+          return { ...notDone(), skipped: this.describeSkipped(skipped, new Map()), ...tagged(step) };
+        }
         if (!exclude(error, planned, excluded)) throw error;
       }
     }
+  }
+
+  /** As JSON; undefined if the store has no selection. */
+  private get selection(): string | undefined {
+    const { selection } = this.host.loaded;
+    return selection && JSON.stringify(selection);
+  }
+
+  /** In a scope, the commit of a server function or a rollback is incomplete, and a row that enters looks inserted. */
+  private get seesWholeCommits(): boolean {
+    return this.host.loaded.scope.signature === undefined;
+  }
+
+  /** After `select`, notes which steps still have all their rows. If these are deleted later, they block nothing. */
+  private followSelection(): void {
+    const { loaded } = this.host;
+    if (loaded === this.checked) return;
+    this.checked = loaded;
+    const { core, contract } = loaded;
+    const { selection } = this;
+    const stale = [...this.undos, ...this.redos].filter((step) => step.selection !== selection);
+    if (stale.length === 0) return;
+    // All writes of a step have one selection.
+    this.isCapturing = false;
+    if (this.grouping !== undefined) this.grouping.step = undefined;
+    const isHeld = ([op, table, key]: Change): boolean =>
+      op !== 'd' && core.tables.get(table)?.key.length === key.length && core.row(table, key) !== undefined;
+    const isAnswered = ({ id }: StepMutation): boolean => !core.pending.some((pending) => isSameId(id, pending));
+    for (const step of stale)
+      if (step.writes.every(isAnswered) && changesOf(step, contract).every(isHeld)) step.selection = selection;
+    this.schedulePersist();
   }
 
   private inverseStep(original: Step, id: MutationId, changes: Change[]): Step {
@@ -234,6 +281,7 @@ class UndoHistory implements UndoManager {
       ...tagged(original),
       at: this.host.timers.elapsed(),
       writes: [{ id, changes, contract: this.host.model }],
+      selection: this.selection,
       reverses: original,
     };
   }
@@ -314,7 +362,7 @@ class UndoHistory implements UndoManager {
       openStep.writes.push(write);
       openStep.at = now;
     } else {
-      const step = { ...(tag === undefined ? {} : { tag }), at: now, writes: [write] };
+      const step = { ...(tag === undefined ? {} : { tag }), at: now, writes: [write], selection: this.selection };
       this.undos = [...this.undos, step].slice(-(this.options.depth ?? DEFAULT_DEPTH));
       if (this.grouping !== undefined) this.grouping.step = step;
     }
@@ -340,11 +388,11 @@ class UndoHistory implements UndoManager {
 
   /** The changes of a server function are known only when its commit arrives. They form a normal step. */
   private onOwnCommit({ id, kind, changes, tag }: ServerCommit): void {
-    if (id === undefined) return;
+    if (id === undefined || (kind === 'call' && !this.seesWholeCommits)) return;
     if (kind === 'call')
       this.record({ id, origin: 'local', changes: netInOrder(changes), ...(tag === undefined ? {} : { tag }) });
     else {
-      confirm([...this.undos, ...this.redos], id, changes, this.host.model);
+      confirm([...this.undos, ...this.redos], id, changes, this.host.model, this.selection);
       this.schedulePersist();
     }
   }
@@ -379,16 +427,18 @@ class UndoHistory implements UndoManager {
     if (code !== 'conflict' || tries > MAX_RETRIES) {
       if (!this.kept.has(original)) this[other] = [...this[other], original];
       this.kept.add(original);
+      const reason = code === 'outside_selection' ? code : 'rejected';
       return this.notify(
         this.describeSkipped(
-          reverse(original, this.host.model).map((change): SkippedChange => ({ change, reason: 'rejected' })),
+          reverse(original, this.host.model).map((change): SkippedChange => ({ change, reason })),
           new Map(),
         ),
       );
     }
-    const { skipped, confirmed } = this.revertStep(original, side, at);
-    this.repeated.set(step, confirmed);
-    this.notify(skipped);
+    const result = this.revertStep(original, side, at);
+    if (isUnselected(result)) this[other] = [...this[other], original];
+    this.repeated.set(step, result.confirmed);
+    this.notify(result.skipped);
   }
 
   private describeSkipped(skipped: readonly SkippedChange[], excluded: ReadonlyMap<string, string>): SkippedPath[] {
@@ -408,6 +458,15 @@ class UndoHistory implements UndoManager {
     this.schedulePersist();
     this.callbacks.emit(late);
   }
+}
+
+function notDone(): UndoResult {
+  return { done: false, confirmed: Promise.resolve(false), paths: [], skipped: [] };
+}
+
+/** Whether the step must wait until its rows are selected. */
+function isUnselected({ skipped }: UndoResult): boolean {
+  return skipped.some(({ reason }) => reason === 'outside_selection');
 }
 
 function tagged({ tag }: Step): { tag?: string } {

@@ -102,6 +102,14 @@ from(store, 'annotation').orderBy('nme');
 // @ts-expect-error Queries do not read nested lists.
 large.read()[0]?.points.length;
 
+// Selections.
+await openStore<Project>({ project: 'p', only: { annotation: { kind: 'city', 'position.lon': { min: 0 } } } });
+await store.select({ annotation: [{ layer: ['a', 'b'] }, { locked: true }], 'annotation.points': false });
+// @ts-expect-error There is no such table.
+await openStore<Project>({ project: 'p', only: { anotation: true } });
+// @ts-expect-error There is no such property.
+await store.select({ annotation: { lyer: 'a' } });
+
 // Fields and other tools.
 isA<number | string | undefined>(bindField(store, `annotation/${id}/text/font/size`).get().value);
 // @ts-expect-error There is no such property.

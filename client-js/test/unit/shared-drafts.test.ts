@@ -96,7 +96,7 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     shown.stop();
   });
 
-  it('is not shown if its user may not write there (E9)', async () => {
+  it('is not shown if its user may not edit (E9)', async () => {
     const { server, ben } = await openTwo();
     const shown = showDrafts(ben);
     const receiveDraft = async (by: object | undefined, ...changes: unknown[]): Promise<unknown[]> => {
