@@ -1,0 +1,123 @@
+"""Finds rules in `x-access` that are valid, but will reject edits or load slowly."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import closing
+
+import apsw
+from apsw.ext import query_info
+
+from ...common.model import ValidationError
+from ...common.sql_syntax import quoted
+from ..contract import Contract
+from ..contract_errors import join
+from ..contract_table import Table
+from ..tables.table_ddl import create_steps
+from ..tables.table_layout import CROSS_PROPERTY_KEYWORDS
+from .role_rules import Rule
+
+WRITES = (apsw.SQLITE_INSERT, apsw.SQLITE_UPDATE, apsw.SQLITE_DELETE)
+
+
+def role_warnings(contract: Contract) -> list[ValidationError]:
+    """The warnings for all roles of a contract, each with the pointer of its rule."""
+    warnings: list[ValidationError] = []
+    with closing(apsw.Connection(":memory:")) as tables:
+        for step in create_steps(contract) if contract.triggers and contract.roles else ():
+            tables.execute(step)
+        for name, role in contract.roles.items():
+            warnings += _RoleReview(contract, name, role.rules, tables).warnings()
+    return list(dict.fromkeys(warnings))
+
+
+class _RoleReview:
+    """`tables`: an empty database of the contract, if it has stored triggers."""
+
+    def __init__(self, contract: Contract, role: str, rules: Mapping[str, Rule], tables: apsw.Connection) -> None:
+        self._contract = contract
+        self._role = role
+        self._rules = rules
+        self._tables = tables
+
+    def warnings(self) -> Iterator[ValidationError]:
+        written = self._contract.document["x-access"][self._role]
+        for name, rule in self._rules.items():
+            table = self._contract.tables[name]
+            yield from self._missing_indexes(table, rule)
+            if not self._can_write(name):
+                continue
+            messages = [*self._triggers(table, rule), *_conditions_on_hidden(table, rule)]
+            if rule.changeable is None and not table.singleton:
+                messages += [*_initial_values(table, rule), *self._blocked_deletes(table, rule)]
+            where = join("/x-access", self._role, *([name] if name in written else []))
+            yield from (ValidationError(message, pointer=where) for message in messages)
+
+    def _can_write(self, name: str) -> bool:
+        rule = self._rules.get(name)
+        if rule is None or rule.changeable == frozenset():
+            return False
+        return bool(rule.write) if rule.write is not None else self._can_write(self._contract.tables[name].parent or "")
+
+    def _missing_indexes(self, table: Table, rule: Rule) -> Iterator[ValidationError]:
+        """The items of a nested list are found through their parent row."""
+        indexed = {table.key[0], *(index.columns[0] for index in table.indexes)}
+        for clause in rule.read if table.parent is None else ():
+            names = [term.column.name for term in clause]
+            if names and indexed.isdisjoint(names):
+                advice = f'if the table is large, add "x-sql": {{"index": true}} to {" or ".join(names)}'
+                message = f"no index finds these rows, so each load reads all of {table.name}; {advice}"
+                yield ValidationError(message, pointer=clause[0].pointer)
+
+    def _blocked_deletes(self, table: Table, rule: Rule) -> Iterator[str]:
+        obstacles = [f"it has a value in {name}" for name in sorted(rule.hidden)]
+        for other in self._contract.tables.values():
+            links = [link for link in other.foreign_keys if link.table == table.name]
+            if links and not self._can_write(other.name):
+                obstacles.append(f"a row of {other.name} {'belongs' if other.parent == table.name else 'refers'} to it")
+        if obstacles:
+            yield f"the role cannot delete a row of {table.name} while {', or '.join(obstacles)}"
+
+    def _triggers(self, table: Table, rule: Rule) -> Iterator[str]:
+        """SQLite reports what the triggers of a statement write while it compiles the statement."""
+        if not self._contract.triggers:
+            return
+        name = quoted(table.name)
+        columns = (table.columns.keys() if rule.changeable is None else rule.changeable) - rule.hidden - {*table.key}
+        statements = [f"UPDATE {name} SET {', '.join(f'{quoted(each)}=NULL' for each in columns)}"] if columns else []
+        if rule.changeable is None and not table.singleton:
+            statements += [f"INSERT INTO {name} DEFAULT VALUES", f"DELETE FROM {name}"]
+        for statement in statements:
+            try:
+                actions = query_info(self._tables, statement, actions=True).actions or []
+            except apsw.SQLError as problem:
+                yield f"cannot check what the stored triggers of {table.name} write: {problem}"
+                continue
+            for action in actions:
+                if action.trigger_or_view is None or action.action not in WRITES:
+                    continue
+                column = action.column_name if action.action == apsw.SQLITE_UPDATE else None
+                if not self._can_change(action.table_name or "", column):
+                    target = ".".join(filter(None, (action.table_name, column)))
+                    effect = "which the role cannot change; edits that fire it are rejected"
+                    yield f"the stored trigger {action.trigger_or_view} writes {target}, {effect}"
+
+    def _can_change(self, table: str, column: str | None) -> bool:
+        """`column`: None for inserts and deletes."""
+        if not self._can_write(table):
+            return False
+        rule = self._rules[table]
+        return column not in rule.hidden and (rule.changeable is None or column in rule.changeable)
+
+
+def _initial_values(table: Table, rule: Rule) -> Iterator[str]:
+    for name in sorted(rule.hidden & (table.rules.with_initial_value | table.stored_defaults.keys())):
+        effect = f"so new rows of {table.name} that get it are rejected"
+        yield f"{name} is hidden but has an initial value, {effect}; use a `default` on a property that cannot be null"
+
+
+def _conditions_on_hidden(table: Table, rule: Rule) -> Iterator[str]:
+    for group in table.root.groups:
+        hidden = [leaf.name for leaf in group.leaves if leaf.name in rule.hidden]
+        if hidden and (keywords := sorted(group.schema.keys() & CROSS_PROPERTY_KEYWORDS)):
+            yield f"if `{keywords[0]}` of {table.name} depends on {' or '.join(hidden)}, rejections can reveal it"
