@@ -6,6 +6,8 @@ import logging
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
+from msgspec.structs import replace
+
 from ..access.auth import Identity
 from ..catalog.catalog_records import ContractRecord
 from ..catalog.contract_registry import ProjectUpgrade
@@ -108,7 +110,13 @@ async def list_projects(
         member=identity.user,
         within=workspace,
     )
-    found = await services.catalog.projects.page(selection, page)
-    projects = [ProjectAccess(services, identity, record) for record in found.records]
-    listed = [project for project in projects if project.is_listed and await project.has_usable_role()]
-    return ProjectListing(listed, found.next)
+    listed: list[ProjectAccess] = []
+    while True:
+        found = await services.catalog.projects.page(selection, page)
+        projects = [ProjectAccess(services, identity, record) for record in found.records]
+        usable = [project for project in projects if project.is_listed and await project.has_usable_role()]
+        listed += usable
+        # A cursor contains the title and the id of its page's last project, so the caller must be able to open that.
+        if found.next is None or usable[-1:] == projects[-1:]:
+            return ProjectListing(listed, found.next)
+        page = replace(page, limit=page.limit - len(usable), after=found.next)

@@ -193,8 +193,8 @@ def test_an_unreadable_catalog_is_unavailable_for_a_while(tmp_path: Path, monkey
 
 def test_a_page_names_no_project_that_the_token_does_not_open(tmp_path: Path) -> None:  # P18
     async def scenario(app: Sharelite) -> None:
-        edits: dict[str, list[str]] = {(await app.api().create_project(title=title)).id: [] for title in "ab"}
-        page = await app.api(Identity("eve", edits=edits)).list_projects(limit=1, sort="title")
+        roles = {(await app.api().create_project(title=title)).id: "unknown-role" for title in "ab"}
+        page = await app.api(Identity("eve", projects=roles)).list_projects(limit=1, sort="title")
         assert (page.projects, page.next) == ([], None)
 
     run(tmp_path, scenario)
