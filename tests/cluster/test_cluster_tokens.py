@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import httpx
 import pytest
 import sqlalchemy
 
-from sharelite.access.auth import Role
+from sharelite.access.roles import RoleClaim
 from sharelite.access.tokens import Grants, issue, load_keys
 from tests.http.test_app import key_file
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
@@ -31,9 +31,8 @@ class ClusterWithKeys:
         (leader,) = [node for node in "abc" if cluster.node(node).cluster.leading]
         self.followers = [node for node in "abc" if node != leader]
 
-    def make(self, user: str, projects: Mapping[str, Role], seconds: int = 600, edits: Sequence[str] = ()) -> str:
-        grants = Grants(projects=dict(projects), edits={project: list(edits) for project in projects if edits})
-        return issue(self._key, "main", user, grants, seconds)
+    def make(self, user: str, projects: Mapping[str, RoleClaim], seconds: int = 600) -> str:
+        return issue(self._key, "main", user, Grants(projects=dict(projects)), seconds)
 
     def request(self, node: str, token: str | None, method: str, path: str, **more: Any) -> httpx.Response:
         headers = {} if token is None else {"authorization": f"Bearer {token}"}
@@ -106,10 +105,10 @@ def test_a_user_who_loses_write_access_cannot_commit(secured: ClusterWithKeys) -
         assert codes == [403, 200]
 
 
-def test_partial_edit_rights_apply_through_followers(secured: ClusterWithKeys) -> None:  # P6
+def test_the_rules_of_a_role_apply_through_followers(secured: ClusterWithKeys) -> None:  # P6
     project = secured.project
     for node in secured.followers:
-        eva = secured.make("eva", {project: "reader"}, edits=["note.text"])
+        eva = secured.make("eva", {project: {"role": {"note": {"write": True, "change": ["text"]}}}})
         assert secured.request(
             "a", secured.make("ada", {project: "editor"}), "POST", f"/{project}/mutations", json=EDIT
         ).is_success

@@ -63,10 +63,10 @@ def wait_for(plan: HttpProject, value: str, column: str = "body") -> None:
 
 
 async def authenticate(token: str | None, connection: Any) -> Identity | None:
-    """Other tokens than `boss` name the edit right of a reader."""
+    """Other tokens than `boss` name the property of a note that the user may change."""
     if token == "boss":
         return Identity(token, admin=True)
-    return Identity("guest", edits={connection.path_params["project"]: [str(token)]})
+    return Identity("guest", {"default": {"role": {"note": {"write": True, "change": [token]}}}})
 
 
 @pytest.fixture(scope="module")
@@ -97,10 +97,12 @@ def test_updates_are_deleted_with_their_row(plan: HttpProject) -> None:  # Y2
     assert plan.rows(f'SELECT * FROM "{UPDATES}"') == []
 
 
-@pytest.mark.parametrize(("right", "status"), [("note.body", 200), ("note.id", 403)])
-def test_typing_needs_the_edit_right_for_the_property(plan: HttpProject, right: str, status: int) -> None:  # P6
+@pytest.mark.parametrize(("right", "status"), [("body", 200), ("id", 403)])
+def test_typing_needs_the_right_to_change_the_property(plan: HttpProject, right: str, status: int) -> None:  # P6
     headers = {"authorization": f"Bearer {right}"}
     assert plan.http.post(f"{plan.at}/mutations", json={"changes": typed("a")}, headers=headers).status_code == status
+    if status == 200:
+        wait_for(plan, "a")
 
 
 def test_a_renamed_text_keeps_its_updates(plan: HttpProject) -> None:  # C11

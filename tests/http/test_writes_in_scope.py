@@ -148,6 +148,11 @@ def test_a_websocket_reports_and_enforces_a_role(server: ServerThread) -> None: 
     assert [answer.get("code", answer["type"]) for answer in answers] == ["commits", "forbidden", "outside_selection"]
 
 
+def test_a_database_download_states_the_rules(server: ServerThread, site: str) -> None:
+    answer = server.http.get(f"/v1/projects/{site}/db", headers={"authorization": "Bearer painter"})
+    assert json.loads(answer.headers["sharelite-rights"]) == GRANTS["painter"]["rights"]
+
+
 @pytest.mark.parametrize(("who", "status"), [("owner", 200), ("editor", 403), ("custom", 403)])
 def test_writing_without_stored_triggers_requires_an_owner(server: ServerThread, who: str, status: int) -> None:  # P3
     project = server.http.post("/v1/projects", json={"name": server.new_name()}).json()["id"]
