@@ -17,4 +17,5 @@ export { decodeValue, encodeValue, keyText } from './capture/wire.js';
 export { Real } from './engine/types.js';
 export { NDJSON, readSqlLines } from './partial/sql-lines.js';
 
+export { openDatabaseFile, type DatabaseFile } from './partial/database-file.js';
 export { openPartialStore, type PartialStore } from './partial/partial-store.js';

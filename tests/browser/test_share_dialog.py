@@ -10,6 +10,7 @@ from playwright.sync_api import Page, expect
 
 from tests.browser.conftest import TIMEOUT, Open
 from tests.browser.test_viewer import evaluate
+from tests.support.building_site import SITE
 from tests.support.server_process import ROOT
 from tests.support.server_thread import ServerThread
 from tests.support.tenants import Caller, login
@@ -87,6 +88,48 @@ def test_an_owner_shares_with_members_links_and_everyone(ada: Caller, script: st
     page.get_by_role("checkbox", name="Public").press("Space")
     expect(page.get_by_role("checkbox", name="Public")).to_be_checked()
     assert Caller(ada.server, None).status("GET", f"projects/{project}") == 200
+
+
+def test_an_owner_grants_roles_of_the_contract(ada: Caller, script: str, open_window: Open) -> None:  # G11
+    project = ada.create("acme", title="Harbour", contract=SITE)
+    ada.do("PUT", f"projects/{project}/members/cat", {"role": {"layer": {"read": True}}})
+    page = open_window(f"{ada.server.url}/healthz")
+    open_dialog(page, script, project)
+    members, links = (page.get_by_role("region", name=name) for name in ("Members", "Links"))
+    expect(page.get_by_label("Role of cat").locator(":checked")).to_have_text("Custom rules")
+
+    page.get_by_label("Role of cat").select_option("contractor")
+    members.get_by_label("layers").fill("walls, pipes")
+    assert Caller(ada.server, "cat").do("GET", f"projects/{project}")["role"] == "custom"
+    page.keyboard.press("Enter")
+    expect(members).to_contain_text("layers: walls, pipes · roots: none")
+    page.get_by_role("button", name="Change the parameters of cat").click()
+    expect(members.get_by_label("layers")).to_have_value("walls, pipes")
+
+    page.get_by_label("Role of the new link").select_option("contractor")
+    links.get_by_label("roots").fill("plans")
+    page.keyboard.press("Enter")
+    expect(links.get_by_role("listitem")).to_contain_text("contractor · No expiry")
+    assert ada.do("GET", f"projects/{project}/links")["links"][0]["parameters"] == {"layers": [], "roots": ["plans"]}
+
+    expect(page.get_by_label("Role for everyone").get_by_role("option")).to_have_text(
+        ["Can view", "guest", "inspector"]
+    )
+    page.get_by_label("Role for everyone").select_option("guest")
+    page.get_by_role("checkbox", name="Public").press("Space")
+    expect(page.get_by_role("checkbox", name="Public")).to_be_checked()
+    assert Caller(ada.server, None).do("GET", f"projects/{project}")["role"] == "guest"
+
+
+def test_a_role_that_left_the_contract_is_named(ada: Caller, script: str, open_window: Open) -> None:  # G11
+    root = Caller(ada.server, "root")
+    root.do("PUT", "contracts/site", SITE)
+    project = ada.create("acme", contract="site")
+    ada.do("PUT", f"projects/{project}/members/gus", {"role": "guest"})
+    root.do("PUT", "contracts/site", SITE | {"x-access": {}})
+    page = open_window(f"{ada.server.url}/healthz")
+    open_dialog(page, script, project, language="zh-CN")
+    expect(page.get_by_label("gus 的角色").locator(":checked")).to_contain_text("数据契约中没有此角色")
 
 
 def test_the_dialog_fits_a_phone_and_shows_failures(ada: Caller, script: str, open_window: Open) -> None:  # G10

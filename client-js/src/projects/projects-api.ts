@@ -4,8 +4,39 @@ import type { OpenOptions } from '../api.js';
 /** Which server, and as which user; the same options as for `openStore`. */
 export type ProjectsOptions = Pick<OpenOptions, 'url' | 'token'>;
 
-/** What a user may do in a project. Owners also share, rename and delete it. */
-export type Role = 'reader' | 'editor' | 'owner';
+/** What a user may do in a project: a built-in role, or one of its contract. Owners also share, rename and delete it. */
+export type Role = 'reader' | 'editor' | 'owner' | (string & {});
+
+/** The rules of a role by table, as in `x-access`. Grant them in place of a name if the contract has no such role. */
+export type CustomRole = Record<string, { read?: unknown; write?: unknown; hide?: string[]; change?: string[] }>;
+
+/** The role of a member or a link. */
+export interface GrantedRole {
+  role: Role | CustomRole;
+  /** The values for the conditions of the role, such as `{ layers: ['L3'] }` for `$layers`. */
+  parameters: Record<string, unknown>;
+}
+
+/** A role to grant. It needs a value for each of its parameters; an empty list matches no row. */
+export interface RoleToGrant {
+  role: GrantedRole['role'];
+  parameters?: GrantedRole['parameters'] | undefined;
+}
+
+/** A role that the contract defines in `x-access`. */
+export interface ContractRole {
+  name: string;
+  parameters: RoleParameter[];
+}
+
+/** A value that each grant of a role must give. */
+export interface RoleParameter {
+  name: string;
+  /** The type of the property that it is compared with. */
+  type: 'string' | 'number' | 'boolean';
+  /** Whether it can have several values. The limit of a range cannot. */
+  isList: boolean;
+}
 
 /** The user that you are authenticated as. */
 export interface CurrentUser {
@@ -15,15 +46,18 @@ export interface CurrentUser {
   name: string | null;
   /** Whether the user operates the server. */
   admin: boolean;
-  /** The user's roles by workspace. `member` opens no project, but allows creating some. */
-  workspaces: Record<string, Role | 'member'>;
+  /** The user's roles by workspace, as in their token. `member` opens no project, but allows creating some. */
+  workspaces: Record<string, Role | { role: Role | CustomRole; [parameter: string]: unknown }>;
   /** The user's own workspace, if the server gives one to each user. */
   personalWorkspace: string | null;
   /** Whether the user can create projects in at least one workspace. */
   canCreate: boolean;
 }
 
-/** A project as you see it. Times are in milliseconds since 1970. */
+/**
+ * A project as you see it. Times are in milliseconds since 1970. If your role hides something, `meta` and `users` are
+ * empty, and `by`, `version`, `size` and `updated` are null.
+ */
 export interface Project {
   id: string;
   workspace: string;
@@ -33,12 +67,12 @@ export interface Project {
   meta: Record<string, unknown>;
   /** The name of its contract; null if it has a contract of its own. */
   contract: string | null;
-  /** Whether everyone who knows the id can read it. */
-  public: boolean;
+  /** Whether everyone who knows the id can read it, or the role of the contract that they get. */
+  public: boolean | string;
   created: number;
   /** Its creator; null if you see it through a link, or because it is public. */
   by: string | null;
-  /** Your role. */
+  /** Your role; `custom` if you were granted rules. */
   role: Role | null;
   /** Whether you are a member, and can leave it. Otherwise your role comes from your token, a link or `public`. */
   member: boolean;
@@ -86,8 +120,8 @@ export interface ProjectSettings {
   name?: string | null;
   /** Up to 16 KiB of JSON for your lists, such as tags. Replaces all metadata. */
   meta?: Record<string, unknown>;
-  /** Whether everyone who knows the id can read the project. */
-  public?: boolean;
+  /** Whether everyone who knows the id can read the project, or the role of the contract that they get. */
+  public?: boolean | string;
 }
 
 /** A project to create. */
@@ -115,12 +149,11 @@ export interface ForkOptions extends Omit<NewProject, 'contract'> {
 }
 
 /** A user with a role in a project. */
-export interface Member {
+export interface Member extends GrantedRole {
   /** The `sub` of their token. */
   user: string;
   /** The display name. */
   name: string | null;
-  role: Role;
   /** When `by` gave the role, in milliseconds since 1970. */
   created: number;
   by: string;
@@ -131,23 +164,21 @@ export interface Members {
   /** All members. */
   list(): Promise<Member[]>;
   /** Adds a member, or changes their role. `name` is shown in the list of members. */
-  set(user: string, member: { role: Role; name?: string | null | undefined }): Promise<Member>;
+  set(user: string, member: RoleToGrant & { name?: string | null | undefined }): Promise<Member>;
   /** Removes a member and revokes the links that they created. Every member can remove themselves. */
   remove(user: string): Promise<void>;
 }
 
 /** A secret that gives a role in one project. Times are in milliseconds since 1970. */
-export interface Link {
+export interface Link extends GrantedRole {
   id: string;
-  role: Exclude<Role, 'owner'>;
   created: number;
   by: string;
   expires: number | null;
 }
 
-/** A link to create. Without `expires`, it works until you revoke it. */
-export interface NewLink {
-  role: Link['role'];
+/** A link to create, with any role but `owner`. Without `expires`, it works until you revoke it. */
+export interface NewLink extends RoleToGrant {
   /** In milliseconds since 1970. */
   expires?: number | undefined;
 }
@@ -187,6 +218,8 @@ export interface Projects {
   update(project: string, settings: ProjectSettings): Promise<Project>;
   /** Deletes a project and its history. */
   remove(project: string): Promise<void>;
+  /** The roles that the contract of a project defines, besides `reader`, `editor` and `owner`. */
+  roles(project: string): Promise<ContractRole[]>;
   /** The members of a project. */
   members(project: string): Members;
   /** The links of a project. */

@@ -1,6 +1,8 @@
 /** Projects, members and links over HTTP. */
+import type { Schema } from '../contract/contract-schema.js';
 import { DEFAULT_WORKSPACE, Http, pathSegment, withQuery } from '../sync/http.js';
 import { createPlatform, type Platform } from '../sync/platform.js';
+import { rolesOf } from './contract-roles.js';
 import type {
   CurrentUser,
   ForkOptions,
@@ -60,19 +62,26 @@ export function projectsOn(http: Http, { randomHex }: Pick<Platform, 'randomHex'
       create(settings, { project: await http.project({ project }), version }),
     update: (project, settings) => request('PATCH', project, '', settings),
     remove: (project) => request('DELETE', project),
+    async roles(project) {
+      const { document, hash } = await request<{ document: Schema; hash: string }>('GET', project, '/contract');
+      return rolesOf(document, hash);
+    },
     members: (project) => ({
       list: async () => (await request<{ members: Member[] }>('GET', project, '/members')).members,
-      set: async (user, { role, name }) => request('PUT', project, `/members/${pathSegment(user)}`, { role, name }),
+      set: async (user, { role, parameters, name }) =>
+        request('PUT', project, `/members/${pathSegment(user)}`, { role, parameters, name }),
       remove: async (user) => request('DELETE', project, `/members/${pathSegment(user)}`),
     }),
     links: (project) => ({
       list: async () => (await request<{ links: Link[] }>('GET', project, '/links')).links,
-      create: ({ role, expires }) => request('POST', project, '/links', { role, expires }),
+      create: ({ role, parameters, expires }) => request('POST', project, '/links', { role, parameters, expires }),
       revoke: async (id) => request('DELETE', project, `/links/${pathSegment(id)}`),
     }),
   };
 }
 
 function canCreateIn({ admin, workspaces }: CurrentUser, workspace: string): boolean {
-  return admin || (Object.hasOwn(workspaces, workspace) && workspaces[workspace] !== 'reader');
+  const claim = Object.hasOwn(workspaces, workspace) ? workspaces[workspace] : undefined;
+  const role = typeof claim === 'object' ? claim.role : claim;
+  return admin || role === 'member' || role === 'editor' || role === 'owner';
 }

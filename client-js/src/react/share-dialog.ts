@@ -16,9 +16,10 @@ import {
   type SyntheticEvent,
 } from 'react';
 import { linkUrl as defaultLinkUrl } from '../projects/link-urls.js';
-import type { Link, Member, Project, Projects, Role } from '../projects/projects-api.js';
+import type { ContractRole, CurrentUser, Link, Member, Project, Projects } from '../projects/projects-api.js';
 import { isChinese } from './language.js';
 import { useLinks, useLoaded, useMembers, type LinkList, type ListState } from './project-hooks.js';
+import { choiceOf, roleName, ShareRoles, type RoleChoice } from './share-roles.js';
 import { SHARE_STYLES } from './share-styles.js';
 import { en, zh, type ShareTexts } from './share-texts.js';
 
@@ -50,16 +51,22 @@ interface Sharing {
   texts: ShareTexts;
 }
 
-const MEMBER_ROLES: readonly Role[] = ['reader', 'editor', 'owner'];
-const LINK_ROLES: readonly Link['role'][] = ['reader', 'editor'];
+interface OwnerSharing extends Sharing {
+  roles: ShareRoles;
+}
+
+const MEMBER_ROLES = ['reader', 'editor', 'owner'];
+const LINK_ROLES = ['reader', 'editor'];
 /** 0: the link does not expire. */
 const LINK_DAYS = [0, 1, 7, 30];
 const DAY_MS = 86_400_000;
 const CROSS_ICON = 'M6 6l12 12M18 6L6 18';
+const PENCIL_ICON = 'M4 20l1-4L16 5l3 3L8 19z';
 const LINK_ICON = 'M10 7H7a5 5 0 000 10h3M14 7h3a5 5 0 010 10h-3M8 12h8';
 
 /**
- * A modal dialog for the members and links of a project, and for making it public. It has the font and the
+ * A modal dialog for the members and links of a project, and for making it public. It offers the built-in roles and
+ * those of the project's contract. It has the font and the
  * `color-scheme` of the page. Theme it with the CSS variables `--sharelite-accent`, `--sharelite-accent-text`,
  * `--sharelite-background`, `--sharelite-text`, `--sharelite-line`, `--sharelite-bad` and `--sharelite-radius`.
  */
@@ -104,17 +111,29 @@ export function ShareDialog({
 
 function Content({ sharing, titleId, close }: { sharing: Sharing; titleId: string; close(): void }): ReactElement {
   const { projects, project: id, texts } = sharing;
-  const { value, state } = useLoaded(useCallback(() => Promise.all([projects.get(id), projects.me()]), [projects, id]));
-  const [project, me] = value ?? [];
+  const { value, state } = useLoaded(useCallback(() => loadProject(projects, id), [projects, id]));
+  const [project, me, defined] = value ?? [];
+  const hasFailed = defined instanceof Error;
+  const roles = new ShareRoles(hasFailed ? undefined : defined, texts);
   const message = project === undefined ? texts.loading : texts.ownersOnly;
   return h(
     Fragment,
     null,
-    h('header', null, h('h2', { id: titleId }, texts.title(project?.title ?? '')), crossButton(texts.close, close)),
+    h('header', null, h('h2', { id: titleId }, texts.title(project?.title ?? '')), iconButton(texts.close, close)),
     project?.role === 'owner'
-      ? h(OwnerSections, { sharing, project, user: me?.user })
+      ? h(
+          Fragment,
+          null,
+          hasFailed && h('section', null, loadError({ ...state, error: defined }, texts)),
+          h(OwnerSections, { sharing: { ...sharing, roles }, project, user: me?.user }),
+        )
       : h('section', null, loadError(state, texts) ?? h('p', { role: 'status' }, message)),
   );
+}
+
+/** An owner can take access away even while the contract cannot be read, so that error is a result. */
+function loadProject(projects: Projects, id: string): Promise<[Project, CurrentUser, ContractRole[] | Error]> {
+  return Promise.all([projects.get(id), projects.me(), projects.roles(id).catch((error: Error) => error)]);
 }
 
 function OwnerSections({
@@ -122,7 +141,7 @@ function OwnerSections({
   project,
   user,
 }: {
-  sharing: Sharing;
+  sharing: OwnerSharing;
   project: Project;
   user: string | null | undefined;
 }): ReactElement {
@@ -132,17 +151,17 @@ function OwnerSections({
     null,
     h(MemberSection, { sharing, ownUser: user, onRemoved: links.reload }),
     h(LinkSection, { sharing, links }),
-    h(PublicSection, { sharing, wasPublic: project.public }),
+    h(PublicSection, { sharing, initial: project.public }),
   );
 }
 
 /** Removing a member also revokes their links, so `onRemoved` loads those again. */
 function MemberSection({
-  sharing: { projects, project, findUser, texts },
+  sharing: { projects, project, findUser, texts, roles },
   ownUser,
   onRemoved,
 }: {
-  sharing: Sharing;
+  sharing: OwnerSharing;
   ownUser: string | null | undefined;
   onRemoved(): Promise<void>;
 }): ReactElement {
@@ -150,7 +169,8 @@ function MemberSection({
   const actions = useActions(texts);
   const section = useRef<HTMLElement>(null);
   const [text, setText] = useState('');
-  const [role, setRole] = useState<Role>('editor');
+  const [choice, setChoice] = useState(choiceOf('editor'));
+  const [edited, setEdited] = useState<{ user: string; choice: RoleChoice }>();
 
   async function add(): Promise<void> {
     const typed = text.trim();
@@ -158,7 +178,7 @@ function MemberSection({
     if (found === undefined) throw new Error(texts.unknownUser(typed));
     const existing = list.members.find(({ user }) => user === found.user);
     if (existing !== undefined) throw new Error(texts.alreadyMember(nameOf(existing)));
-    await list.set(found.user, { ...found, role });
+    await list.set(found.user, { ...found, ...roles.granted(choice) });
     setText((current) => (current === text ? '' : current));
   }
 
@@ -169,24 +189,56 @@ function MemberSection({
     await onRemoved();
   }
 
+  async function change({ user, name }: Member, chosen: RoleChoice): Promise<void> {
+    await list.set(user, { ...roles.granted(chosen), name });
+    if (roles.parameters(chosen.role).length > 0) stopEditing();
+  }
+
+  function stopEditing(): void {
+    section.current?.focus();
+    setEdited(undefined);
+  }
+
+  /** A role with parameters is granted only when the owner saves their values. */
+  function chooseRole(member: Member, role: string): void {
+    const hasParameters = roles.parameters(role).length > 0;
+    setEdited(hasParameters ? { user: member.user, choice: roles.choice(role, member) } : undefined);
+    if (!hasParameters && role !== roleName(member)) actions.run(() => change(member, choiceOf(role)));
+  }
+
+  function parameterForm(member: Member, chosen: RoleChoice): ReactElement {
+    return h(
+      'form',
+      { onSubmit: actions.onSubmit(() => change(member, chosen)) },
+      roles.inputs(chosen, (choice) => setEdited({ user: member.user, choice })),
+      h('button', { type: 'button', onClick: stopEditing }, texts.cancel),
+      h('button', { className: 'sharelite-primary', 'aria-disabled': actions.isBusy }, texts.save),
+    );
+  }
+
   function row(member: Member): ReactElement {
     const { user, name } = member;
     const shown = nameOf(member);
-    const change = (role: Role): void => actions.run(() => list.set(user, { role, name }));
+    const role = roleName(member);
+    const chosen = edited?.user === user ? edited.choice : undefined;
+    const choose = (role: string): void => chooseRole(member, role);
     return h(
       'li',
       { key: user },
       avatar([...shown][0]?.toUpperCase()),
-      described(user === ownUser ? shown + texts.you : shown, name !== null && user),
+      described(user === ownUser ? shown + texts.you : shown, name !== null && user, roles.describe(member)),
       // Owners cannot lock themselves out by accident.
       user === ownUser
-        ? h('span', { className: 'sharelite-own-role' }, texts.roles[member.role])
+        ? h('span', { className: 'sharelite-own-role' }, roles.label(role))
         : h(
             Fragment,
             null,
-            select(texts.roleOf(shown), MEMBER_ROLES, (each) => texts.roles[each], member.role, change),
-            crossButton(texts.remove(shown), () => actions.run(() => remove(member))),
+            roles.parameters(role).length > 0 &&
+              iconButton(texts.changeParameters(shown), () => choose(role), PENCIL_ICON),
+            select(texts.roleOf(shown), roles.names(MEMBER_ROLES, role), roles.label, chosen?.role ?? role, choose),
+            iconButton(texts.remove(shown), () => actions.run(() => remove(member))),
           ),
+      chosen && parameterForm(member, chosen),
     );
   }
 
@@ -210,7 +262,10 @@ function MemberSection({
         value: text,
         onChange: (event) => setText(event.target.value),
       }),
-      select(texts.newMemberRole, MEMBER_ROLES, (each) => texts.roles[each], role, setRole),
+      select(texts.newMemberRole, roles.names(MEMBER_ROLES), roles.label, choice.role, (role) =>
+        setChoice(choiceOf(role)),
+      ),
+      roles.inputs(choice, setChoice),
       h('button', { className: 'sharelite-primary', 'aria-disabled': actions.isBusy }, texts.add),
     ),
     actions.error ?? loadError(list, texts),
@@ -218,15 +273,17 @@ function MemberSection({
   );
 }
 
-function LinkSection({ sharing: { linkUrl, texts }, links }: { sharing: Sharing; links: LinkList }): ReactElement {
+function LinkSection({ sharing, links }: { sharing: OwnerSharing; links: LinkList }): ReactElement {
+  const { linkUrl, texts, roles } = sharing;
   const actions = useActions(texts);
   const section = useRef<HTMLElement>(null);
-  const [role, setRole] = useState<Link['role']>('reader');
+  const [choice, setChoice] = useState(choiceOf('reader'));
   const [days, setDays] = useState(0);
   const [created, setCreated] = useState<{ id: string; url: string }>();
 
   async function create(): Promise<void> {
-    const { id, token } = await links.create({ role, expires: days === 0 ? undefined : Date.now() + days * DAY_MS });
+    const expires = days === 0 ? undefined : Date.now() + days * DAY_MS;
+    const { id, token } = await links.create({ ...roles.granted(choice), expires });
     setCreated({ id, url: linkUrl(token) });
   }
 
@@ -244,7 +301,7 @@ function LinkSection({ sharing: { linkUrl, texts }, links }: { sharing: Sharing;
       'li',
       { key: id },
       avatar(icon(LINK_ICON)),
-      described(`${texts.roles[link.role]} · ${expiry}`, texts.created(link.created)),
+      described(`${roles.label(roleName(link))} · ${expiry}`, roles.describe(link), texts.created(link.created)),
       h('button', { type: 'button', className: 'sharelite-quiet sharelite-danger', onClick }, texts.revoke),
     );
   }
@@ -256,8 +313,9 @@ function LinkSection({ sharing: { linkUrl, texts }, links }: { sharing: Sharing;
     h(
       'form',
       { onSubmit: actions.onSubmit(create) },
-      select(texts.newLinkRole, LINK_ROLES, (each) => texts.roles[each], role, setRole),
+      select(texts.newLinkRole, roles.names(LINK_ROLES), roles.label, choice.role, (role) => setChoice(choiceOf(role))),
       select(texts.expiry, LINK_DAYS, texts.lifetime, days, setDays),
+      roles.inputs(choice, setChoice),
       h('button', { 'aria-disabled': actions.isBusy }, texts.createLink),
     ),
     actions.error ?? loadError(links, texts),
@@ -300,20 +358,31 @@ function NewLink({ url, texts }: { url: string; texts: ShareTexts }): ReactEleme
   );
 }
 
-function PublicSection({ sharing, wasPublic }: { sharing: Sharing; wasPublic: boolean }): ReactElement {
-  const { projects, project, texts } = sharing;
+/** The role can be chosen first, so that the whole project is never public in between. */
+function PublicSection({ sharing, initial }: { sharing: OwnerSharing; initial: Project['public'] }): ReactElement {
+  const { projects, project, texts, roles } = sharing;
   const actions = useActions(texts);
-  const [isPublic, setPublic] = useState(wasPublic);
-  const toggle = (): void =>
-    actions.run(async () => setPublic((await projects.update(project, { public: !isPublic })).public));
+  const [isPublic, setPublic] = useState(initial !== false);
+  const [role, setRole] = useState(typeof initial === 'string' ? initial : 'reader');
+  const save = (isOn: boolean, chosen: string): void =>
+    actions.run(async () => {
+      await projects.update(project, { public: isOn && (chosen === 'reader' || chosen) });
+      setPublic(isOn);
+      setRole(chosen);
+    });
+  const choose = (chosen: string): void => (isPublic ? save(true, chosen) : setRole(chosen));
+  const names = roles.names(['reader'], role).filter((name) => name === role || roles.parameters(name).length === 0);
+  const id = useId();
+  const hint = role === 'reader' ? texts.publicHint : texts.publicRoleHint(role);
   return h(
     'section',
     null,
     h(
-      'label',
+      'div',
       { className: 'sharelite-row' },
-      described(h('strong', null, texts.public), texts.publicHint),
-      h('input', { type: 'checkbox', checked: isPublic, onChange: toggle }),
+      h('label', { htmlFor: id, className: 'sharelite-grow' }, described(h('strong', null, texts.public), hint)),
+      names.length > 1 && select(texts.publicRole, names, roles.label, role, choose),
+      h('input', { id, type: 'checkbox', checked: isPublic, onChange: () => save(!isPublic, role) }),
     ),
     actions.error,
   );
@@ -373,17 +442,18 @@ function select<T extends string | number>(
   );
 }
 
-function described(title: ReactNode, description: string | false): ReactElement {
-  return h('span', { className: 'sharelite-grow' }, title, description && h('small', null, description));
+function described(title: ReactNode, ...descriptions: (string | false)[]): ReactElement {
+  const lines = descriptions.map((description) => description && h('small', null, description));
+  return h('span', { className: 'sharelite-grow' }, title, ...lines);
 }
 
 function avatar(content: ReactNode): ReactElement {
   return h('span', { className: 'sharelite-avatar', 'aria-hidden': true }, content);
 }
 
-function crossButton(label: string, onClick: () => void): ReactElement {
+function iconButton(label: string, onClick: () => void, path = CROSS_ICON): ReactElement {
   const className = 'sharelite-quiet sharelite-icon';
-  return h('button', { type: 'button', className, 'aria-label': label, title: label, onClick }, icon(CROSS_ICON));
+  return h('button', { type: 'button', className, 'aria-label': label, title: label, onClick }, icon(path));
 }
 
 function icon(path: string): ReactElement {

@@ -25,7 +25,14 @@ export const SHARE_STYLES = `
 .sharelite-share ul { display: grid; grid-template-columns: minmax(0, 1fr); gap: 0.6em; padding: 0; list-style: none; }
 .sharelite-share ul:empty { display: none; }
 .sharelite-share :is(form, li, .sharelite-row) { display: flex; align-items: center; gap: 0.5em; }
-.sharelite-share form { flex-wrap: wrap; }
+.sharelite-share :is(form, li) { flex-wrap: wrap; }
+.sharelite-share li > form, .sharelite-share .sharelite-parameter { flex: 1 1 100%; min-width: 0; }
+.sharelite-share li > form { justify-content: end; padding-inline-start: 3em; }
+.sharelite-share form > .sharelite-parameter ~ button { margin-inline-start: auto; }
+.sharelite-share li > form > .sharelite-parameter ~ button { margin-inline-start: 0; }
+.sharelite-share .sharelite-parameter > span { flex: 0 0 5em; overflow-wrap: anywhere; }
+.sharelite-share :is(li, .sharelite-row) > select { max-width: 40%; text-overflow: ellipsis; }
+.sharelite-share form > select { max-width: 100%; }
 .sharelite-share :is(button, select, input:where([type=text])) {
   height: 2.4em; padding: 0 0.75em; font: inherit; color: inherit; background: var(--surface-color);
   border: 1px solid var(--line-color); border-radius: var(--corner);
