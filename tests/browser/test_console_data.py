@@ -54,6 +54,11 @@ LIBRARY = {
     "author": table("id", id=TEXT, name=TEXT, alive={"type": "boolean", "default": False}),
     "review": table("id", id=TEXT, by=TEXT, text=TEXT),
 }
+CLERK = {
+    "*": {"read": True},
+    "book": {"write": True, "change": ["stock"]},
+    "review": {"read": True, "write": {"by": "$user"}},
+}
 ROWS = (
     "INSERT INTO author(id, name) VALUES ('lu', '鲁迅'), ('ja', 'Jane Austen')",
     "INSERT INTO book(id, title, stock, author) VALUES ('a', 'Emma', 7, 'ja'), ('b', '呐喊', NULL, 'lu'), "
@@ -113,7 +118,7 @@ def library(server: ServerThread, open_window: Open) -> Project:
     """Three books, at version 2."""
     project = Project(server, open_window, server.project(contract={"type": "object", "properties": LIBRARY}))
     project.sql(*ROWS)
-    USERS["pat"] = Identity("pat", edits={project.id: ("book.stock", "review@by")})
+    USERS["pat"] = Identity("pat", projects={project.id: {"role": CLERK}})
     return project
 
 

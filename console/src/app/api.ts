@@ -1,7 +1,7 @@
 /** Requests to the server. /openapi.json describes the responses. */
 import { keepPreviousData, QueryClient, useInfiniteQuery, useQuery } from '@tanstack/react-query';
 import { useState } from 'react';
-import { createProjects, type Project, type Role, type ValidationError, type Value } from 'sharelite';
+import { createProjects, type CurrentUser, type Project, type Role, type ValidationError, type Value } from 'sharelite';
 import { decodeValue, encodeValue, NDJSON, readSqlLines, Real } from 'sharelite/tables';
 import { token } from './state';
 import { t, userLabel } from './text';
@@ -18,13 +18,11 @@ export const queries = new QueryClient({
   defaultOptions: { queries: { retry: false, networkMode: 'always' }, mutations: { networkMode: 'always' } },
 });
 
-export type WorkspaceRole = Role | 'member';
-
 export interface User {
   user: string | null;
   name: string | null;
   admin: boolean;
-  workspaces: Record<string, WorkspaceRole>;
+  workspaces: CurrentUser['workspaces'];
   personal_workspace: string | null;
   can_create: boolean;
 }
@@ -202,9 +200,12 @@ export function saveFile(content: Blob, name: string): void {
   setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
 }
 
+export const requestFile = (project: string, path: string): Promise<Response> =>
+  request('GET', `v1/projects/${project}/${path}`, undefined, { timeout: LONG_TIMEOUT_MS });
+
 /** Saves a file of a project as `TITLE-VERSION.EXTENSION`. A link could not send the token. */
 export async function download(project: ProjectInfo, path: string, extension: string): Promise<void> {
-  const response = await request('GET', `v1/projects/${project.id}/${path}`, undefined, { timeout: LONG_TIMEOUT_MS });
+  const response = await requestFile(project.id, path);
   const isArchive = response.headers.get('Content-Type')?.includes('zip');
   saveFile(
     await response.blob(),

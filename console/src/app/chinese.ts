@@ -36,7 +36,25 @@ export const chinese = {
   owner: '所有者',
   editor: '编辑者',
   reader: '只读',
-  'can edit {parts}': '可编辑 {parts}',
+  custom: '自定义规则',
+  'View as': '按角色预览',
+  'This contract has no roles': '此数据契约没有定义角色',
+  'Roles in x-access let users see and edit only a part of a project.':
+    '在 x-access 中定义角色，用户就只能查看和编辑项目的一部分。',
+  'Member or link': '成员或链接',
+  'Link of {time}': '{time} 创建的链接',
+  Role: '角色',
+  'Values, separated by commas': '多个值用逗号分隔',
+  Show: '显示',
+  'Viewing as {who}.': '正在以 {who} 的身份预览。',
+  'This is a read-only copy of what this user gets at version {version}.':
+    '这是该用户在版本 {version} 得到的数据的只读副本。',
+  'Hidden: {tables}': '已隐藏：{tables}',
+  'Statements run in this page, on the copy.': '语句在本页面的副本上运行。',
+  'Open “{title}” in its application': '请在应用中打开“{title}”',
+  'Your role ({role}) shows only a part of this project, and the console needs all of it.':
+    '你的角色（{role}）只能看到项目的一部分，而控制台需要读取整个项目。',
+  'Anyone who knows its ID gets the role {role}': '知道项目 ID 的人都会获得 {role} 角色',
 
   // Projects
   Project: '项目',

@@ -213,10 +213,10 @@ export function NewRowPanel({
           (leaf) => leaf.column === table.own[0] && (leaf.type === 'INTEGER' || keyGenerator(leaf)),
         )
       : undefined;
-  // A right such as `comment@author` applies only to rows that name the user.
-  const owners = (store.status.edits ?? [])
-    .filter((edit) => edit.startsWith(`${table.name}@`))
-    .map((edit) => edit.slice(table.name.length + 1));
+  // A rule such as `"write": {"author": "$user"}` allows only rows that name the user.
+  const owners = (store.status.rules?.[table.name]?.write[0] ?? []).flatMap((test) =>
+    'in' in test && test.in.length === 1 && test.in[0] === store.status.user ? [test.column] : [],
+  );
   const [texts, setTexts] = useState(() => new Map(owners.map((column) => [column, store.status.user ?? ''])));
   const [files, setFiles] = useState(new Map<string, Tree>());
   const [errors, setErrors] = useState<ValidationError[]>([]);

@@ -16,7 +16,12 @@ export function useEditableStore(schema: Schema, table: Table, at?: number): Par
   const { partial: opened } = useProject();
   const state = () =>
     opened &&
-    [opened.store.contract.hash, opened.generation, opened.store.status.role, opened.store.status.edits].join();
+    JSON.stringify([
+      opened.store.contract.hash,
+      opened.generation,
+      opened.store.status.role,
+      opened.store.status.rules,
+    ]);
   useSyncExternalStore((onChange) => opened?.store.on('status', onChange) ?? (() => undefined), state);
   const partial = !at && opened?.store.contract.hash === schema.hash && opened.store.canWrite() ? opened : undefined;
   const [, render] = useReducer((count: number) => count + 1, 0);

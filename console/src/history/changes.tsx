@@ -226,10 +226,10 @@ function RestoreRow({
   version: number;
 }) {
   const partial = useEditableStore(schema, table);
-  // A right such as `comment@author` depends on the values of the row.
-  const hasOwnRows = partial?.store.status.edits?.some((edit) => edit.includes('@'));
+  // The rules of a role can depend on the values of the row.
+  const hasRules = partial?.store.status.rules !== undefined;
   const loadError = useLoadedRows(
-    hasOwnRows ? partial : undefined,
+    hasRules ? partial : undefined,
     table,
     useMemo(() => [rowKey], [rowKey]),
   );

@@ -14,12 +14,14 @@ import { HistoryPage } from '../history/HistoryPage';
 import { SqlPage } from '../sql/SqlPage';
 import { Avatars } from '../ui/controls';
 import { Icon, IconButton } from '../ui/Icon';
-import { attempt, ErrorBoundary, ErrorMessage, Loading, notify } from '../ui/messages';
+import { attempt, Empty, ErrorBoundary, ErrorMessage, Loading, notify } from '../ui/messages';
 import { Breadcrumb } from '../workspaces/WorkspaceList';
 import { DEFAULT_WORKSPACE } from '../workspaces/workspaces';
 import { ProjectContext, useLiveQueries, usePartialStore, useSchema } from './context';
-import { SettingsPage } from './SettingsPage';
+import { isPartlyHidden, roleLabel } from './roles';
+import { LeaveProject, SettingsPage } from './SettingsPage';
 import { ShareButton } from './ShareButton';
+import { ViewAsPage } from './ViewAsPage';
 
 const SECTIONS = [
   { name: 'data', label: 'Data', icon: 'table', Page: DataPage },
@@ -27,17 +29,39 @@ const SECTIONS = [
   { name: 'contract', label: 'Contract', icon: 'contract', Page: ContractPage },
   { name: 'sql', label: 'SQL', icon: 'sql', Page: SqlPage },
   { name: 'feed', label: 'Changefeed', icon: 'feed', Page: FeedPage },
+  { name: 'view-as', label: 'View as', icon: 'eye', Page: ViewAsPage },
   // Settings also work for a project whose files cannot be read.
   { name: 'settings', label: 'Settings', icon: 'settings', Page: undefined },
 ] as const;
 
 export function ProjectPage({ id }: { id: string }) {
   const { data, error } = usePolled<ProjectInfo>(`v1/projects/${id}`);
+  if (data && isPartlyHidden(data)) return <PartlyHiddenProject project={data} />;
   return data ? (
     <Project project={data} error={error} />
   ) : (
     <main>
       <div className="page">{error ? <PageError error={error} /> : <Loading />}</div>
+    </main>
+  );
+}
+
+/** The console reads with SQL on the server, which a role that hides something cannot use. */
+function PartlyHiddenProject({ project }: { project: ProjectInfo }) {
+  return (
+    <main>
+      <title>{`${titleOf(project)} · Sharelite`}</title>
+      <div className="page">
+        <Empty icon="eye" title={t('Open “{title}” in its application', { title: titleOf(project) })}>
+          <p>
+            {t('Your role ({role}) shows only a part of this project, and the console needs all of it.', {
+              role: roleLabel(project.role),
+            })}
+          </p>
+          {project.contract === 'annotation' && <a href={`demo/?project=${project.id}`}>{t('Open demo')}</a>}
+        </Empty>
+        {project.member && <LeaveProject project={project} />}
+      </div>
     </main>
   );
 }
@@ -55,7 +79,7 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
   const history = useMemo(() => createHistory(clientOptions(id)), [id]);
   // Queries that failed while the server was away run again when it is back.
   useLiveQueries(id, error ? null : project.version, store);
-  const isEditor = project.role !== 'reader';
+  const isEditor = project.role === 'editor' || project.role === 'owner';
   const clientLanguage = language.get() === 'zh' ? 'zh' : 'en';
   return (
     <div className="split">
@@ -90,13 +114,7 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
             <Breadcrumb workspace={project.workspace} />
           )}
           <h1>{titleOf(project)}</h1>
-          {store ? (
-            <StoreProvider store={store}>
-              <Rights project={project} />
-            </StoreProvider>
-          ) : (
-            <span className="badge">{t(project.role)}</span>
-          )}
+          <span className={project.role === 'owner' ? 'badge wide-only' : 'badge'}>{roleLabel(project.role)}</span>
           <span className="soft grow">
             {project.contract === 'annotation' && (
               <a href={`demo/?project=${id}`} target="_blank" rel="noopener">
@@ -134,15 +152,6 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
         )}
       </main>
     </div>
-  );
-}
-
-function Rights({ project }: { project: ProjectInfo }) {
-  const { role, edits = [] } = useStatus();
-  return (
-    <span className={project.role === 'owner' ? 'badge wide-only' : 'badge'}>
-      {role === 'reader' && edits.length > 0 ? t('can edit {parts}', { parts: edits.join(', ') }) : t(project.role)}
-    </span>
   );
 }
 

@@ -55,7 +55,11 @@ export function SettingsPage({ project }: { project: ProjectInfo }) {
             {project.outdated && <span className="badge warning">{t('outdated')}</span>}
           </dd>
           <dt>{t('Access')}</dt>
-          <dd>{t(project.public ? 'Anyone who knows its ID can read it' : 'Members, links and tokens')}</dd>
+          <dd>
+            {typeof project.public === 'string'
+              ? t('Anyone who knows its ID gets the role {role}', { role: project.public })
+              : t(project.public ? 'Anyone who knows its ID can read it' : 'Members, links and tokens')}
+          </dd>
           <dt>{t('Created')}</dt>
           <dd>
             {[formatTime(project.created), project.by && nameIn(project, project.by)].filter(Boolean).join(' · ')}
@@ -180,7 +184,7 @@ function EditProject({ project }: { project: ProjectInfo }) {
   );
 }
 
-function LeaveProject({ project }: { project: ProjectInfo }) {
+export function LeaveProject({ project }: { project: ProjectInfo }) {
   const me = useUser().data;
   const user = me?.user;
   // With another role in the workspace, the project would stay in the user's list.

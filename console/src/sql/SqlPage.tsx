@@ -11,7 +11,7 @@ import { ErrorMessage } from '../ui/messages';
 import { Chart } from './Chart';
 import { requestsOf } from './statements';
 
-const MAX_ROWS = 500;
+export const MAX_ROWS = 500;
 
 queries.setQueryDefaults(['script'], { gcTime: Infinity });
 
@@ -82,7 +82,7 @@ export function SqlPage() {
   );
 }
 
-function Result({ result: { columns, rows, affected = 0, ms } }: { result: SqlResult }) {
+export function Result({ result: { columns, rows, affected = 0, ms } }: { result: SqlResult }) {
   const [tab, setTab] = useState<'Table' | 'Bar chart' | 'Line chart'>('Table');
   const shown = rows.slice(0, MAX_ROWS);
   return (

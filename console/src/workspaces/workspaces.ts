@@ -1,15 +1,20 @@
 /** The user's workspaces, and what the user may do in them. */
-import { usePolledPages, useUser, type User, type WorkspaceRole } from '../app/api';
+import type { Role } from 'sharelite';
+import { usePolledPages, useUser, type User } from '../app/api';
 import { t } from '../app/text';
 
 export const DEFAULT_WORKSPACE = 'default';
 export const WORKSPACE_PATTERN = '[a-z0-9_\\-]{1,64}';
 
-export const roleIn = (user: User | undefined, workspace: string): WorkspaceRole | undefined =>
-  user?.admin ? 'owner' : Object.entries(user?.workspaces ?? {}).find(([name]) => name === workspace)?.[1];
+export function roleIn(user: User | undefined, workspace: string): Role | undefined {
+  if (user?.admin) return 'owner';
+  const claim = Object.entries(user?.workspaces ?? {}).find(([name]) => name === workspace)?.[1];
+  if (typeof claim !== 'object') return claim;
+  return typeof claim.role === 'string' ? claim.role : 'custom';
+}
 
 export const canCreateIn = (user: User | undefined, workspace: string): boolean =>
-  (roleIn(user, workspace) ?? 'reader') !== 'reader';
+  ['member', 'editor', 'owner'].includes(roleIn(user, workspace) ?? '');
 
 /** The workspaces in the user's token, or all for an admin. `isSimple`: there is none besides the default one. */
 export function useWorkspaces() {
