@@ -62,7 +62,8 @@ def _rows(condition: Condition) -> str:
 
 
 def _term(term: Term) -> str:
-    name, value = term.column.name, term.value
+    name = term.column.name
+    value = term.value
     if term.reference is not None:
         return f"{name} is readable"
     if isinstance(value, dict):
