@@ -8,10 +8,11 @@ the filters that contain it differ, the rows that refer to it are tested too.
 from __future__ import annotations
 
 import time
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing
 from operator import itemgetter
-from typing import Any
+from typing import Any, cast
 
 import apsw
 import msgspec
@@ -23,7 +24,6 @@ from ...common.model import Change, EncodedCommit, Key, Row, Value
 from ...processes.budget import Reservation
 from ...schema.contract_table import Table
 from ..history.version_diff import row_change
-from ..log.apply_changes import CONTRACT_HASH, POSITION
 from ..log.project_log import EntryLost
 from ..wire_format import encode_change, encode_json
 from .filter_index import FilterIndex, FilterLink, Filters, IndexMatcher, MatchCache
@@ -43,6 +43,7 @@ PIECE_BYTES = 100
 #: allows, so such rows are taken out and put back.
 DELETE, TAKE_OUT, UPDATE, PUT_BACK, INSERT = range(5)
 
+VERSION_AND_CONTRACT = 'SELECT version, contract_hash FROM "_sharelite" WHERE id<=2 ORDER BY id'
 CONTRACT_CHANGED = "the contract has changed"
 TOO_MANY_CHANGES = "too much has changed"
 
@@ -88,15 +89,15 @@ class ScopedCommit(Struct, frozen=True, gc=False):
 class FilteredCommits:
     """The result of a pass, up to `version`.
 
-    `changes`: by scope and version, pieces of JSON that make the list of changes when joined with commas. `pushed`: by
-    user, the versions of their commits that have a mutation id. `commits`: those that either of them names.
+    `changes`: by scope, versions with pieces of JSON. Joined with commas, those of a version make its list of changes.
+    `pushed`: by user, the versions of their commits that have a mutation id. `commits`: those that either one names.
     """
 
     def __init__(self, version: int, digest: str) -> None:
         self.version = version
         self.digest = digest
         self.commits: dict[int, ScopedCommit] = {}
-        self.changes: dict[str, dict[int, list[bytes]]] = {}
+        self.changes: defaultdict[str, list[tuple[int, bytes]]] = defaultdict(list)
         self.pushed: dict[str, list[int]] = {}
         #: Of the pieces and commits.
         self.size = 0
@@ -154,10 +155,10 @@ class _BackwardPass:
         self._read_commits = read_commits
         self._index = request.index
         self._tables = request.index.contract.tables
-        self._is_same_contract = connection.execute(CONTRACT_HASH).get == request.index.contract.hash
-        position: Any = connection.execute(POSITION).fetchone()
+        position, contract = connection.execute(VERSION_AND_CONTRACT).fetchall()
+        self._is_same_contract = contract[1] == request.index.contract.hash
         #: The version that `_rows` show.
-        self._version = int.from_bytes(position[1], "big")
+        self._version = int.from_bytes(cast(bytes, position[0]), "big")
         self._rows = RewoundRows(connection, self._tables, self._spend)
         self._cache = MatchCache(self._spend)
         self._matcher = IndexMatcher(self._index, self._cache, self._rows.find, self._check_time)
@@ -208,10 +209,9 @@ class _BackwardPass:
         return commits
 
     def _decode(self, encoded: EncodedCommit) -> _StoredCommit:
-        size = decoded_size(encoded.json) if len(encoded.json) > RESERVATION_BYTES else 0
-        self._spend(size)
-        commit = _decode_commit(encoded.json)
-        self._spend(len(encoded.json) - size)  # only its cells are kept
+        text = encoded.json
+        self._spend(decoded_size(text) if len(text) > RESERVATION_BYTES else len(text))
+        commit = _decode_commit(text)
         if commit.contract_hash is not None:
             raise CursorGone(CONTRACT_CHANGED)
         return commit
@@ -266,6 +266,8 @@ class _BackwardPass:
             if entered:
                 groups.setdefault((table.position, INSERT, name, entered), []).append((key, None, new))
             for link in table.incoming if earlier is not later else ():
+                earlier.remember(link, old, was)
+                later.remember(link, new, now)
                 for values, filters in _differences(link.target, old, was, new, now):
                     for found, row in self._referrers(link, values, filters):
                         if (link.source, found) not in seen:
@@ -298,19 +300,19 @@ class _BackwardPass:
         spent_before = self._spent
         for group in sorted(groups, key=itemgetter(0, 1)) if len(groups) > 1 else groups:
             _, kind, name, filters = group
-            pieces: dict[frozenset[str], bytes] = {}
+            pieces: dict[frozenset[str], tuple[int, bytes]] = {}
             receivers = 0
             for matched in filters:
                 for hidden, scopes in matched.holders.items():
                     piece = pieces.get(hidden)
                     if piece is None:
                         rows = _of_kind(kind, groups[group], self._index.tables[name].unique - hidden)
-                        piece = pieces[hidden] = _encode(self._tables[name], rows, hidden)
-                        self._spend(len(piece))
-                    if piece:
+                        piece = pieces[hidden] = (version, _encode(self._tables[name], rows, hidden))
+                        self._spend(len(piece[1]))
+                    if piece[1]:
                         receivers += len(scopes)
                         for scope in scopes:
-                            result.changes.setdefault(scope, {}).setdefault(version, []).append(piece)
+                            result.changes[scope].append(piece)
             self._spend(PIECE_BYTES * receivers)
         size = self._spent - spent_before
         if commit.id is not None:

@@ -14,7 +14,7 @@ from ...common.model import Row, Value
 from ...schema.contract import Contract
 from ...schema.roles.row_filter import FindRow, InRange, OneOf, RowFilter, with_dependencies
 from ...schema.roles.scope import Scope
-from .rewound_rows import Columns, cells
+from .rewound_rows import Columns
 
 #: Estimated memory of a cached result, and of each filter in it.
 RESULT_BYTES = 250
@@ -251,7 +251,7 @@ class MatchCache:
         self._splits: dict[tuple[Filters, Filters], tuple[Filters, Filters, Filters]] = {}
 
     def match(self, table: TableFilters, row: Row, referenced: list[Filters]) -> Filters:
-        name = (table, *cells(row, table.columns), *referenced)
+        name = (table, *map(row.get, table.columns), *referenced)
         found = self._results.get(name)
         if found is None:
             found = self._results[name] = self._keep(table.match(row, referenced))
@@ -293,6 +293,11 @@ class IndexMatcher:
                 self._resolve(name)
             referenced.append(self._known[name])
         return self._cache.match(table, row, referenced)
+
+    def remember(self, link: FilterLink, row: Row | None, filters: Filters) -> None:
+        """Note the result of `filters_of` for a row whose referrers are matched next."""
+        if row is not None and None not in (values := tuple(map(row.get, link.target))):
+            self._known[link.table, link.target, values] = filters
 
     def _resolve(self, first: RowName) -> None:
         """Match a row and all that it leads to. References can be 10,000 deep and form cycles, so each row starts in no

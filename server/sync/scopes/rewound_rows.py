@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterable, Mapping
+from operator import length_hint
 from typing import Any
 
 import apsw
@@ -29,6 +30,8 @@ class RewoundRows:
         self._connection = connection
         self._tables = tables
         self._spend = spend
+        #: By table: its columns, and the query for one key.
+        self._queries: dict[str, tuple[Columns, str]] = {}
         #: These take precedence over the database.
         self._known: RowsByKey = {}
         #: The keys of the known rows, by table, columns and their values. Each index is built at its first use.
@@ -36,10 +39,13 @@ class RewoundRows:
 
     def get(self, table: str, key: Key) -> Row | None:
         name = (table, key)
-        if name not in self._known:
-            found = list(self._select(table, self._tables[table].key, key))
-            self._put(table, key, found[0] if found else None)
-        return self._known[name]
+        if name in self._known:
+            return self._known[name]
+        names, sql = self._query(table)
+        found: Any = self._connection.execute(sql, key).fetchall()
+        row = self._row(names, found[0]) if found else None
+        self._put(table, key, row)
+        return row
 
     def find(self, table: str, columns: Columns, values: tuple[Value, ...]) -> Row | None:
         """The row with these values in its key or in a unique set of columns."""
@@ -49,15 +55,20 @@ class RewoundRows:
         return found[0][1] if found else None
 
     def find_all(self, table: str, columns: Columns, values: tuple[Value, ...]) -> Generator[tuple[Key, Row]]:
-        """The rows with these values, none of which is NULL. The caller may read other rows in between, which adds
-        unchanged ones to those that are known."""
-        keys = dict(self._index(table, columns).get(values, {}))
-        for key in keys:
+        """The rows with these values, none of which is NULL. Read no other rows until it ends."""
+        for key in list(self._index(table, columns).get(values, ())):
             yield key, self._known[table, key] or {}
-        for row in self._select(table, columns, values):
-            key = cells(row, self._tables[table].key)
-            if key not in keys and self._known.get((table, key), row) == row:
-                yield key, row
+        names, _ = self._query(table)
+        cursor: Any = self._connection.execute(row_sql.select(table, columns, names), values)
+        try:
+            for found in cursor:
+                row = self._row(names, found)
+                key = cells(row, self._tables[table].key)
+                if (table, key) not in self._known:
+                    self._put(table, key, row)
+                    yield key, row
+        finally:
+            cursor.close(True)
 
     def around(self, changes: Iterable[Change]) -> tuple[RowsByKey, RowsByKey]:
         """The rows that the commit of the current version has changed: before and after it. Pass its changes in reverse
@@ -112,16 +123,15 @@ class RewoundRows:
                     index.setdefault(cells(row, columns), {})[key] = None
         return indexes[columns]
 
-    def _select(self, table: str, columns: Columns, values: tuple[Value, ...]) -> Iterator[Row]:
-        names = tuple(self._tables[table].columns)
-        cursor: Any = self._connection.execute(row_sql.select(table, columns, names), values)
-        try:
-            for found in cursor:
-                lengths = [len(cell) for cell in found if type(cell) is str or type(cell) is bytes]
-                self._spend(ROW_BYTES + CELL_BYTES * len(names) + sum(lengths))
-                yield dict(zip(names, found, strict=True))
-        finally:
-            cursor.close(True)
+    def _query(self, table: str) -> tuple[Columns, str]:
+        if table not in self._queries:
+            names = tuple(self._tables[table].columns)
+            self._queries[table] = names, row_sql.select(table, self._tables[table].key, names)
+        return self._queries[table]
+
+    def _row(self, names: Columns, values: tuple[Value, ...]) -> Row:
+        self._spend(ROW_BYTES + CELL_BYTES * len(names) + sum(map(length_hint, values)))
+        return dict(zip(names, values, strict=True))
 
 
 def cells(row: Row, columns: Columns) -> tuple[Value, ...]:

@@ -94,12 +94,13 @@ class ScopedFeed:
         if gone := result.gone(self.scope.digest, self.filtered):
             self.fail(gone)
             return False
-        changes = result.changes.get(self.scope.digest, {})
+        changes: dict[int, list[bytes]] = {version: [] for version in result.pushed.get(self.user, ())}
+        for version, piece in result.changes.get(self.scope.digest, ()):
+            changes.setdefault(version, []).append(piece)
         queued_before = self._queued_bytes
-        for version in sorted(changes.keys() | result.pushed.get(self.user, ())):
+        for version, pieces in sorted(changes.items()):
             if version > self.filtered:
                 commit = result.commits[version]
-                pieces = changes.get(version, [])
                 size = len(commit.for_author) + sum(map(len, pieces)) + len(pieces) + 2
                 memory.hold()
                 self._queue.append(_QueuedCommit(commit, pieces, size, memory))
