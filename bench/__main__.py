@@ -39,6 +39,7 @@ from . import (
     opening,
     projects,
     raft,
+    scoped_feed,
     search,
     sequential,
     size,
@@ -55,7 +56,7 @@ from .figure import HEADINGS, Bench, Figure
 #: The headings of bench/README.md, and the modules whose results are listed under them.
 SECTIONS = {
     "Commits": (sequential, throughput, calls, fairness),
-    "Changefeed and connections": (fanout, idle, tokens),
+    "Changefeed and connections": (fanout, scoped_feed, idle, tokens),
     "Projects": (opening, projects, catalog),
     "SQL": (sql, sql_http),
     "Python driver": (driver,),
