@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from sharelite.config import Limits
-from sharelite.sync.sessions.presence import Peer, PresenceFeed
+from sharelite.sync.sessions.presence import PresenceFeed, PresencePeer
 from sharelite.sync.sessions.session_messages import Sender
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.server_thread import LiveSocket
@@ -60,7 +60,7 @@ def test_a_signal_reaches_the_clients_of_every_node(cluster: InProcessCluster) -
 
 def test_a_user_who_switches_nodes_stays_present(cluster: InProcessCluster) -> None:  # W3
     audience = PresenceFeed(Limits())
-    cleo = Peer(Sender("cleo", "editor", can_edit=True))
+    cleo = PresencePeer(Sender("cleo", "editor", can_edit=True))
     assert audience.publish_remote("b", "c1", cleo, b"1")
     assert audience.publish_remote("c", "c1", cleo, b"2")
     assert not audience.publish_remote("b", "c1", cleo, None)

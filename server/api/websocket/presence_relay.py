@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from ...cluster.node_links import NodeLinks
 from ...cluster.node_messages import NodeMessage
-from ...sync.sessions.presence import Peer, PresenceForwarder
+from ...sync.sessions.presence import PresenceForwarder, PresencePeer
 from .project_room import ProjectRoom
 
 
@@ -16,7 +16,7 @@ class ClientPresence(Struct, frozen=True):
     """`state`: JSON; None if the client has left."""
 
     client: str
-    by: Peer
+    by: PresencePeer
     state: bytes | None
 
 
@@ -32,7 +32,7 @@ class RelaySignal(NodeMessage[None], frozen=True):
 
     project: str
     client: str
-    by: Peer
+    by: PresencePeer
     topic: str
     data: bytes
 
@@ -98,8 +98,8 @@ class _NodeForwarder:
         self._links = links
         self._project = project
 
-    def presence(self, client: str, by: Peer, state: bytes | None) -> None:
+    def presence(self, client: str, by: PresencePeer, state: bytes | None) -> None:
         self._links.notify_all(RelayPresence(self._project, [ClientPresence(client, by, state)]))
 
-    def signal(self, client: str, by: Peer, topic: str, data: bytes) -> None:
+    def signal(self, client: str, by: PresencePeer, topic: str, data: bytes) -> None:
         self._links.notify_all(RelaySignal(self._project, client, by, topic, data))

@@ -55,7 +55,7 @@ _RowStates = tuple[Key, Row | None, Row | None]
 _RowGroups = dict[tuple[int, int, str, Filters], list[_RowStates]]
 
 
-class CommitHeader(Struct, gc=False, omit_defaults=True):
+class ScopedHeader(Struct, gc=False, omit_defaults=True):
     """What a scope may get of a commit besides changes. The last three members are only for its author."""
 
     v: int
@@ -68,7 +68,7 @@ class CommitHeader(Struct, gc=False, omit_defaults=True):
     skipped: list[Any] | None = None
 
 
-class _StoredCommit(CommitHeader, gc=False):
+class _StoredCommit(ScopedHeader, gc=False):
     contract_hash: str | None = None
     changes: list[list[Any]] = []
 
@@ -398,6 +398,6 @@ def _without(row: Row | None, omitted: frozenset[str]) -> Row | None:
 
 def _scoped_commit(commit: _StoredCommit, digest: str) -> ScopedCommit:
     public = (commit.v, commit.at, commit.by, commit.kind, commit.by_name)
-    for_others = encode_json(CommitHeader(*public))[:-1] + b',"changes":['
-    for_author = encode_json(CommitHeader(*public, commit.id, commit.tag, commit.skipped))[:-1] + b',"changes":['
+    for_others = encode_json(ScopedHeader(*public))[:-1] + b',"changes":['
+    for_author = encode_json(ScopedHeader(*public, commit.id, commit.tag, commit.skipped))[:-1] + b',"changes":['
     return ScopedCommit(commit.v, digest, commit.by, for_others, for_author)

@@ -21,7 +21,7 @@ from ..scopes.client_rights import ClientRights
 from ..wire_format import decode_push, decode_push_id
 from . import session_messages
 from .changefeed import Changefeed, FeedMessage, build_frame
-from .presence import Peer, PresenceFeed
+from .presence import PresenceFeed, PresencePeer
 from .rate_limit import TokenBucket
 from .session_actions import (
     Action,
@@ -61,7 +61,7 @@ class ClientSession:
         self._start = 0
         #: The client should hear of this version, even if its feed has no commits up to there.
         self._due = 0
-        #: See `Peer`. It describes the rows that the client has, so it changes only when a feed starts.
+        #: See `PresencePeer`. It describes the rows that the client has, so it changes only when a feed starts.
         self.readable: str | None = None
         #: Pushes passed to the project and not answered yet.
         self.in_flight = 0
@@ -259,8 +259,8 @@ class ClientSession:
         return session_messages.Sender(self.user, self.rights.role.name, self.rights.can_edit, self.user_name)
 
     @property
-    def peer(self) -> Peer:
-        return Peer(self.sender, self.readable)
+    def peer(self) -> PresencePeer:
+        return PresencePeer(self.sender, self.readable)
 
     @property
     def hello(self) -> session_messages.Hello:

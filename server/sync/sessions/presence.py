@@ -26,7 +26,7 @@ READERS_BURST = 4
 HIDDEN_STATE = Raw(b"{}")
 
 
-class Peer(Struct, frozen=True, gc=False):
+class PresencePeer(Struct, frozen=True, gc=False):
     """`readable`: `Scope.role_digest` of the sender; None if they read everything. Other clients must not get it,
     because they could guess the parameters of the role from it."""
 
@@ -44,13 +44,13 @@ class Listener(Protocol):
     client: str
     #: The last update that the session has received; 0: it needs the state of all clients.
     presence_stamp: int
-    #: As in `Peer`.
+    #: As in `PresencePeer`.
     readable: str | None
 
     @property
     def is_live(self) -> bool: ...
     @property
-    def peer(self) -> Peer: ...
+    def peer(self) -> PresencePeer: ...
     def relay(self, text: str) -> None: ...
 
 
@@ -58,7 +58,7 @@ class PresenceUpdate(Struct, frozen=True, gc=False):
     stamp: int
     #: The last update that changed more than the state.
     introduced: int
-    by: Peer
+    by: PresencePeer
     #: JSON; None if the client has left.
     state: bytes | None
     #: The cluster node that the client is connected to; empty for this one.
@@ -73,8 +73,8 @@ class PresenceUpdate(Struct, frozen=True, gc=False):
 class PresenceForwarder(Protocol):
     """Forwards presence and signals to the other nodes of a cluster."""
 
-    def presence(self, client: str, by: Peer, state: bytes | None) -> None: ...
-    def signal(self, client: str, by: Peer, topic: str, data: bytes) -> None: ...
+    def presence(self, client: str, by: PresencePeer, state: bytes | None) -> None: ...
+    def signal(self, client: str, by: PresencePeer, topic: str, data: bytes) -> None: ...
 
 
 class PresenceFeed:
@@ -152,7 +152,7 @@ class PresenceFeed:
         ):
             return
         if update.by.sender != sender:
-            self._publish(listener.client, Peer(sender, update.by.readable), update.state)
+            self._publish(listener.client, PresencePeer(sender, update.by.readable), update.state)
 
     def signal(self, listener: Listener, topic: str, data: bytes, now: float) -> None:
         """Send a signal to all other clients. Signals of readers are dropped if their shared limit is used up."""
@@ -165,7 +165,7 @@ class PresenceFeed:
 
     # Exchange with other nodes.
 
-    def local_states(self) -> list[tuple[str, Peer, bytes]]:
+    def local_states(self) -> list[tuple[str, PresencePeer, bytes]]:
         """Return the clients on this node that show their presence: client id, sender, state."""
         return [
             (client, update.by, update.state)
@@ -173,7 +173,7 @@ class PresenceFeed:
             if update.state is not None and not update.node
         ]
 
-    def publish_remote(self, node: str, client: str, by: Peer, state: bytes | None) -> bool:
+    def publish_remote(self, node: str, client: str, by: PresencePeer, state: bytes | None) -> bool:
         """Update the presence of a client on another node. Returns whether anything changed.
 
         Ignores clients that are now connected to this node. Also ignores a node's message that a client has left if the
@@ -185,7 +185,7 @@ class PresenceFeed:
         self._put(client, by, state, node)
         return True
 
-    def signal_remote(self, client: str, by: Peer, topic: str, data: bytes) -> None:
+    def signal_remote(self, client: str, by: PresencePeer, topic: str, data: bytes) -> None:
         self._relay(session_messages.signal(client, by.sender, topic, data), by, None)
 
     def remove_node(self, node: str) -> bool:
@@ -209,17 +209,17 @@ class PresenceFeed:
             self._encoded[name] = self._encode_updates(since, listener.readable, None) or ""
         return self._encoded[name] or None
 
-    def _relay(self, text: str, by: Peer, origin: Listener | None) -> None:
+    def _relay(self, text: str, by: PresencePeer, origin: Listener | None) -> None:
         for other in self._listeners.values():
             if other is not origin and other.is_live and by.is_visible_with(other.readable):
                 other.relay(text)
 
-    def _publish(self, client: str, by: Peer, state: bytes | None) -> None:
+    def _publish(self, client: str, by: PresencePeer, state: bytes | None) -> None:
         self._put(client, by, state, "")
         if self._forwarder is not None:
             self._forwarder.presence(client, by, state)
 
-    def _put(self, client: str, by: Peer, state: bytes | None, node: str) -> None:
+    def _put(self, client: str, by: PresencePeer, state: bytes | None, node: str) -> None:
         self._stamp += 1
         self._encoded.clear()
         before = self._updates.pop(client, None)
