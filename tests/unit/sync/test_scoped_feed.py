@@ -162,8 +162,9 @@ def test_commits_without_visible_changes_only_move_the_cursor(site: Site) -> Non
     assert store.catch_up() == []
 
 
-def test_only_the_author_gets_id_tag_and_skipped_rows_even_without_visible_changes(site: Site) -> None:  # P32, W1
-    author, other = Store(site, CONTRACTOR), Store(site, GUEST)
+def test_only_the_author_gets_id_tag_and_skipped_rows(site: Site) -> None:  # P39
+    author = Store(site, CONTRACTOR)
+    other = Store(site, GUEST)
     changes = [["u", "element", ["wall"], {"storey": "S3"}], ["u", "element", ["gone"], {"storey": "S3"}]]
     site.push("con", changes, tag="mine", missing="skip")
     site.push("con", [["u", "settings", [1], {"secret_budget": "secret"}]])
@@ -171,6 +172,28 @@ def test_only_the_author_gets_id_tag_and_skipped_rows_even_without_visible_chang
     assert (first["tag"], first["skipped"], second["changes"]) == ("mine", [["element", ["gone"]]], [])
     assert "id" in first and "id" in second
     assert [commit.keys() for commit in other.catch_up()] == [{"v", "at", "by", "kind", "changes"}]
+
+
+def test_rows_can_swap_a_unique_value_and_with_it_their_referrers(site: Site) -> None:  # P34
+    site.sql("UPDATE element SET code=id", "INSERT INTO label(id, code) SELECT id, code FROM element")
+    store = Store(site, GUEST)
+    for first, second in (("wall", "roof"), ("pipe", "secret-safe")):
+        moves = ((first, "spare"), (second, first), ("spare", second))
+        site.sql(*[f"UPDATE element SET code='{new}' WHERE code='{old}'" for old, new in moves])
+    store.catch_up()
+    assert set(store.rows["label"]) == {("wall",), ("roof",), ("secret-safe",)}
+
+
+def test_a_cycle_of_references_does_not_keep_itself_in_a_scope(site: Site) -> None:  # P34
+    site.sql(
+        "INSERT INTO crew(id, lead, task) VALUES('w', 'gus', 't0')",
+        "INSERT INTO task(id, after, crew) VALUES('t0', 't2', NULL), ('t1', 't0', 'w'), ('t2', 't1', NULL)",
+    )
+    store = Store(site, GUEST)
+    Store(site, CONTRACTOR)  # its rules follow the references in the other direction
+    site.sql("INSERT INTO task(id, after) VALUES('t3', 't0')")
+    site.sql("UPDATE task SET crew=NULL")
+    assert [len(commit["changes"]) for commit in store.catch_up()] == [1, 4]
 
 
 def test_commits_that_data_db_lacks_are_filtered_too(site: Site) -> None:  # P34
@@ -196,7 +219,8 @@ def test_a_slow_client_is_served_later_and_its_memory_is_released(site: Site) ->
 
 
 def test_only_the_visible_part_of_a_commit_must_fit_the_feed(site: Site) -> None:  # P34
-    without_costs, with_costs = Store(site, GUEST), Store(site, VIEWERS[4])
+    without_costs = Store(site, GUEST)
+    with_costs = Store(site, VIEWERS[4])
     site.sql("UPDATE element SET storey='S3', secret_cost=hex(zeroblob(4500000)) WHERE id='wall'")
     assert len(without_costs.catch_up()) == 1
     with pytest.raises(CursorGone):
@@ -205,7 +229,8 @@ def test_only_the_visible_part_of_a_commit_must_fit_the_feed(site: Site) -> None
 
 def test_too_many_rows_reset_only_the_scopes_that_they_leave(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:  # F1
     monkeypatch.setattr(commit_filter, "MAX_ROWS", 1)
-    losing, keeping = Store(site, GUEST), Store(site, CONTRACTOR)
+    losing = Store(site, GUEST)
+    keeping = Store(site, CONTRACTOR)
     site.sql("UPDATE layer SET shown=0 WHERE id='walls'")
     assert len(keeping.catch_up()) == 1
     with pytest.raises(CursorGone):
@@ -216,7 +241,8 @@ def test_a_pass_that_runs_out_of_memory_resets_only_older_cursors(site: Site) ->
     site.sql("UPDATE element SET secret_cost=hex(zeroblob(400000)) WHERE id='wall'")
     site.sql("UPDATE layer SET name='new'")
     site.memory.take("another", MEMORY)
-    older, newer = Store(site, GUEST, 2), Store(site, GUEST, 3)
+    older = Store(site, GUEST, 2)
+    newer = Store(site, GUEST, 3)
     assert len(newer.catch_up()) == 1
     with pytest.raises(CursorGone):
         older.read()
