@@ -22,7 +22,7 @@ from websockets.exceptions import InvalidStatus
 from websockets.sync.client import connect
 from websockets.typing import Origin
 
-from sharelite.access.auth import Identity, Role
+from sharelite.access.auth import Identity
 from sharelite.access.tokens import Grants, issue, load_keys
 from sharelite.app import NoContracts, create_app
 from sharelite.common.logs import JsonFormatter
@@ -48,7 +48,7 @@ class ServerWithKeys(ServerThread):
         self._ring = load_keys(key_file(folder))
         super().__init__(folder / "data", token=self.make("root", admin=True), keys=folder / "keys.json", **options)
 
-    def make(self, user: str, projects: Mapping[str, Role] | None = None, seconds: int = 600, **grants: Any) -> str:
+    def make(self, user: str, projects: Mapping[str, str] | None = None, seconds: int = 600, **grants: Any) -> str:
         return issue(self._ring.keys["main"], "main", user, Grants(projects=dict(projects or {}), **grants), seconds)
 
     def public_project(self) -> str:
@@ -87,7 +87,7 @@ def test_each_role_has_exactly_its_permissions(
     secured: ServerWithKeys, method: str, path: str, more: dict[str, Any], expected: list[int]
 ) -> None:  # P3
     project = secured.project()
-    roles: list[Role] = ["reader", "editor", "owner"]
+    roles = ["reader", "editor", "owner"]
     tokens = [
         None,
         secured.make("eve", workspaces={"other": "owner"}),
