@@ -28,7 +28,9 @@ def sign_in(page: Page, token: str) -> Page:
     return page
 
 
-def test_an_owner_views_the_project_as_a_role_and_as_a_member(server: ServerThread, open_window: Open) -> None:  # N10
+def test_an_owner_views_the_project_as_a_role_and_as_a_member(
+    server: ServerThread, open_window: Open
+) -> None:  # N6, N10
     project = create_site(Caller(server, OWNER))
     page = sign_in(open_window(f"{server.url}/#/projects/{project}/view-as"), OWNER)
     ids = page.locator(".result tbody td:first-child")
@@ -49,6 +51,8 @@ def test_an_owner_views_the_project_as_a_role_and_as_a_member(server: ServerThre
     expect(ids).to_have_text(["pipe"])
     assert serious_violations(page, "view as") == []
 
+    page.set_viewport_size({"width": 390, "height": 740})
+    assert page.evaluate("[document.body, document.querySelector('main')].every((it) => it.scrollWidth <= 390)")
     page.get_by_label("SQL").fill("SELECT name FROM layer ORDER BY name; DELETE FROM element")
     button(page, "Run").click()
     expect(ids).to_have_text(["Pipes", "Walls"])

@@ -20,9 +20,9 @@ PAGE = "docs/roles.md"
 SCRIPT = """async (token) => {
   const { openStore } = await import('/client/sharelite.js');
   %s
-  const ids = (each) => each.query('SELECT id FROM element ORDER BY id').map(({ id }) => id);
+  const ids = async (each) => (await each.query('SELECT id FROM element ORDER BY id')).map(({ id }) => id);
   const rights = ['element/wall/status', 'layer/walls/shown'].map((path) => store.canWrite(path));
-  return [ids(store), ids(part), rights, store.get('element/wall')];
+  return [await ids(store), await ids(part), rights, store.get('element/wall')];
 }"""
 
 

@@ -19,6 +19,7 @@ from ...schema.contract import Contract
 from ...schema.contract_errors import ContractErrors
 from ...schema.contract_files import SUFFIX, read
 from ...schema.roles.role_rules import RoleRules, read_role
+from ...schema.roles.role_warnings import role_warnings
 from ..command_failed import CommandFailed
 from ..options import RoleOrRules
 from ..remote_server import (
@@ -63,7 +64,8 @@ def contract(context: click.Context, url: str, token: str | None) -> None:
 def check(files: tuple[Path, ...], role: str | dict[str, Any] | None) -> None:
     """Validate contract files, and list the tables and roles they define.
 
-    Warnings name rules that are valid, but slow or likely to reject edits. They do not change the exit status.
+    Without --role, it also warns about rules that are valid, but slow or likely to reject edits. Warnings do not
+    change the exit status.
     """
     failures = 0
     for file in files:
@@ -76,7 +78,7 @@ def check(files: tuple[Path, ...], role: str | dict[str, Any] | None) -> None:
             continue
         click.echo(f"{file}: {found.hash}")
         if rules is None:
-            _print_outline(found)
+            _print_outline(found, file)
         else:
             click.echo(f"role {role if isinstance(role, str) else CUSTOM_ROLE}: {role_summary(rules)}")
             print_table(COLUMNS, role_rows(found, rules))
@@ -97,12 +99,14 @@ def _rules_of(found: Contract, role: str | dict[str, Any], file: Path) -> RoleRu
     return rules
 
 
-def _print_outline(found: Contract) -> None:
+def _print_outline(found: Contract, file: Path) -> None:
     for table in found.tables.values():
         kind = "single row" if table.singleton else f"key {', '.join(table.key)}"
         click.echo(f"  {table.name}: {len(table.columns)} columns, {kind}")
     for name, rules in found.roles.items():
         click.echo(f"  role {name}: {role_summary(rules)}")
+    for warning in role_warnings(found):
+        click.echo(f"warning: {file}: {warning.pointer}: {warning.message}", err=True)
 
 
 @contract.command()

@@ -163,6 +163,13 @@ def test_check_shows_what_a_role_sees_and_writes(tmp_path: Path) -> None:  # P26
     assert rows_of_role(file, "reader")["element.checks"] == ["with their row", "-", "-", "-"]
 
 
+def test_check_warns_about_rules_without_failing(tmp_path: Path) -> None:
+    file = write(tmp_path, "site", SITE)
+    done = run(None, "check", file)
+    assert done.exit_code == 0
+    assert f"warning: {file}: /x-access/guest/layer/read/shown: no index finds these rows" in done.stderr
+
+
 def test_check_locates_the_errors_in_rules_from_a_file(tmp_path: Path) -> None:  # P29
     file = write(tmp_path, "site", SITE)
     rules = write(tmp_path, "rules", {"element": {"read": {"position.x": {"min": 0, "max": "$east"}}}})
