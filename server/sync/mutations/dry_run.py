@@ -57,6 +57,8 @@ LIMIT_CODES = ("over_budget", "too_large")
 HAS_TRIGGERS = "SELECT 1 FROM main.sqlite_schema WHERE type='trigger' LIMIT 1"
 #: Errors that stored triggers can cause. All others come from the file or from Sharelite.
 TRIGGER_ERRORS = (apsw.SQLError, apsw.ConstraintError, apsw.MismatchError, apsw.TooBigError)
+#: What SQLite's versions say at SQLITE_LIMIT_TRIGGER_DEPTH. Each level of a cascade counts as a trigger.
+TOO_DEEP = ("triggers nested too deep", "too many levels of trigger recursion")
 #: Finds foreign keys with RESTRICT. All others are declared DEFERRABLE INITIALLY DEFERRED (`schema_steps.py`).
 HAS_RESTRICT = """
 SELECT 1 FROM main.sqlite_schema AS t, pragma_foreign_key_list(t.name, 'main') AS f
@@ -365,6 +367,9 @@ class DryRun:
                 raise Rejected("over_budget", "the stored triggers of this mutation exceed the time limit") from None
             except TRIGGER_ERRORS as problem:
                 if not self._has_triggers:
+                    if str(problem) in TOO_DEEP:
+                        why = "the change cascades through too many levels of references; delete the deepest rows first"
+                        raise Rejected("over_budget", why) from None
                     raise
                 detail = "" if operations.hides else f": {problem}"
                 raise Rejected("failed", f"a stored trigger failed{detail}") from None

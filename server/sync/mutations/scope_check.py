@@ -10,7 +10,7 @@ The order of the checks must not depend on hidden data, or the first error would
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
 import apsw
@@ -34,6 +34,11 @@ SIDE_EFFECTS = {
     "forbidden": "the mutation would also change data that your role cannot change, through a reference or a trigger",
     "outside_selection": "the mutation would also change rows outside your selection; select them first",
 }
+#: Writes that references and stored triggers may add to an edit. Without a limit, one delete could cascade through
+#: millions of hidden rows before it is rejected, again and again.
+MAX_SIDE_EFFECTS = 50_000
+#: The same in tables that the role cannot write. One is too many, but stopping SQLite repeats the whole batch.
+MAX_FORBIDDEN_WRITES = 1000
 
 
 class WriteScope(NamedTuple):
@@ -61,6 +66,36 @@ class Fault(NamedTuple):
     code: str
     why: str
     column: str | None = None
+
+
+class SideEffectLimit:
+    """Counts the rows that SQLite writes, and interrupts it when they are too many."""
+
+    def __init__(self, connection: apsw.Connection, scope: Scope, operations: int) -> None:
+        self._connection = connection
+        self._tables = scope.tables
+        # An operation that swaps a unique value writes its row twice.
+        self._writes_left = MAX_SIDE_EFFECTS + 2 * operations
+        self._forbidden_left = MAX_FORBIDDEN_WRITES
+
+    def count(self, kind: int, database: str, table: str, rowid: int) -> None:
+        if database == "main":
+            rules = self._tables.get(table)
+            self._writes_left -= 1
+            self._forbidden_left -= rules is None or not rules.can_write
+            if self._writes_left < 0 or self._forbidden_left < 0:
+                self._connection.interrupt()
+
+    def check(self) -> None:
+        """Raise Rejected if they were too many."""
+        if self._forbidden_left < 0:
+            raise Rejected("forbidden", SIDE_EFFECTS["forbidden"])
+        if self._writes_left < 0:
+            raise Rejected(
+                "over_budget",
+                f"with a role or a selection, references and triggers can change at most {MAX_SIDE_EFFECTS:,} rows "
+                "in one mutation; delete the rows that refer to this one first",
+            )
 
 
 class ScopeCheck(RowOperations):
@@ -100,6 +135,20 @@ class ScopeCheck(RowOperations):
                 self.named.add((table.name, key))
         if has_triggers and self.hides:
             self._check_passing_references(edit)
+
+    def run(self, edit: Edit, collect_changes: Callable[[], None]) -> list[RowName]:
+        """Stops SQLite if the edit writes too many rows, which can roll back the transaction."""
+        writes = SideEffectLimit(self._connection, self.scope, len(edit.operations))
+        self._connection.set_update_hook(writes.count)
+        try:
+            skipped = super().run(edit, collect_changes)
+        except apsw.InterruptError:
+            writes.check()
+            raise
+        finally:
+            self._connection.set_update_hook(None)
+        writes.check()
+        return skipped
 
     def run_one(self, operation: Operation) -> bool:
         if self._outside:
