@@ -139,7 +139,7 @@ def test_a_websocket_reports_and_enforces_a_role(server: ServerThread) -> None: 
     project = server.project(contract=KNOWN["contract"])
     push(server, project, "owner", changes=KNOWN["rows"]).raise_for_status()
     with server.open(project, token="painter") as ws:
-        assert ws.welcome["role"] == "painter"
+        assert (ws.welcome["role"], ws.welcome["rules"]) == ("painter", GRANTS["painter"]["rights"]["rules"])
         answers = []
         for counter, (key, only) in enumerate((("e", None), ("k", None), ("e", {"remark": {"text": "1"}})), 1):
             changes = [["u", "remark", [key], {"text": str(counter)}]]
