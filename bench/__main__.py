@@ -40,6 +40,7 @@ from . import (
     projects,
     raft,
     scoped_feed,
+    scopes,
     search,
     sequential,
     size,
@@ -62,6 +63,7 @@ SECTIONS = {
     "Python driver": (driver,),
     "Search": (search,),
     "Snapshots and history": (snapshots, history),
+    "Scopes": (scopes,),
     "Import and export": (import_export,),
     "Cluster": (cluster, raft),
     "Browser": (browser, size, demo, device, editor, viewer),
@@ -90,7 +92,7 @@ def main() -> int:
         "--projects", type=int, default=defaults.projects, help="projects in the many-projects benchmark"
     )
     options.add_argument(
-        "--megabytes", type=int, default=defaults.megabytes, help="size of the project in the snapshot benchmark"
+        "--megabytes", type=int, default=defaults.megabytes, help="size of the projects in `snapshots` and `scopes`"
     )
     options.add_argument("--full", action="store_true", help="a joining node fetches 1 GB instead of 200 MB")
     options.add_argument("--write", action="store_true", help="update README.md even after a short or slow run")
