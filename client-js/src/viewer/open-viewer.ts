@@ -1,7 +1,7 @@
 /** Opens a viewer: loads the engine and looks up the newest snapshot in parallel, then opens the snapshot. */
 import type { OpenOptions, Store } from '../api.js';
 import { StoreError } from '../errors.js';
-import { Http } from '../sync/http.js';
+import { Http, type ProjectFile } from '../sync/http.js';
 import { within } from '../sync/timeouts.js';
 import { createPlatform, type Platform } from '../sync/platform.js';
 import { readIdentity } from '../sync/server-messages.js';
@@ -99,18 +99,21 @@ function pollForSnapshots(viewer: LazyViewer, seconds: number, { timers }: Platf
 
 /**
  * Opens a store with the viewer's file; the changefeed continues from its version. First asks the server for the user's
- * rights.
+ * rights. The file of a role is not used, because the user's scope may be another one.
  */
 async function join(
   file: () => Promise<Uint8Array<ArrayBuffer>>,
-  { project }: Snapshot,
+  { project, role }: Snapshot,
   options: ViewerOptions & JoinOptions,
   platform: Platform,
 ): Promise<Store> {
   const { device, engine, token, wasmUrl } = options;
   const url = new Servers(options.url).base;
-  const rights = await new ServerSource(url, project, platform.fetch, tokenOf(token, platform.timers)).rights();
-  const downloaded = { project, bytes: await file(), identity: readIdentity(JSON.parse(rights)), scope: {} };
+  const download = async (): Promise<ProjectFile> => {
+    const rights = await new ServerSource(url, project, platform.fetch, tokenOf(token, platform.timers)).rights();
+    return { project, bytes: await file(), identity: readIdentity(JSON.parse(rights)), scope: {} };
+  };
+  const downloaded = role === undefined ? await download() : undefined;
   const { openStoreOn } = await import('../store/open-store.js');
   const storeOptions: OpenOptions = {
     // The copy on the device is found by the name or id with which the application opens the project.

@@ -12,6 +12,8 @@ export interface Snapshot {
   pageSize: number;
   /** SHA-256, in hexadecimal, over the SHA-256 hashes of the file's 64 KiB chunks in order. */
   hash: string;
+  /** Set if the file was published for a role, and so may have only a part of the project. */
+  role?: string;
 }
 
 const HASH = /^[0-9a-f]{64}$/;
@@ -25,7 +27,7 @@ const MAX_PAGE_SIZE = 65_536;
 export function readSnapshot(json: unknown, from: string, project?: string): Snapshot {
   const fields = (typeof json === 'object' && json !== null ? json : {}) as Record<string, unknown>;
   const bad = (what: string): StoreError => new StoreError('bad_snapshot', `${from} does not name a snapshot: ${what}`);
-  const { version, size, page_size: pageSize, hash, url, format = 1 } = fields;
+  const { version, size, page_size: pageSize, hash, url, role, format = 1 } = fields;
   if (format !== 1) throw bad(`unknown format ${String(format)}`);
   if (!isCount(version)) throw bad('version');
   if (!isCount(pageSize) || pageSize < MIN_PAGE_SIZE || pageSize > MAX_PAGE_SIZE || (pageSize & (pageSize - 1)) !== 0)
@@ -34,7 +36,8 @@ export function readSnapshot(json: unknown, from: string, project?: string): Sna
   if (typeof hash !== 'string' || !HASH.test(hash)) throw bad('hash');
   const id = project ?? fields.project;
   if (typeof id !== 'string') throw bad('project');
-  return { project: id, version, url: addressOf(url, from) ?? fail(bad('url')), size, pageSize, hash };
+  const snapshot = { project: id, version, url: addressOf(url, from) ?? fail(bad('url')), size, pageSize, hash };
+  return typeof role === 'string' ? { ...snapshot, role } : snapshot;
 }
 
 function isCount(value: unknown): value is number {

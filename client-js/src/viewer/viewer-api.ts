@@ -92,7 +92,7 @@ export interface Viewer extends Pick<Store, 'contract'> {
   /**
    * Loads the rest of the file and opens a live store that continues from this version. The viewer stays open until you
    * close it. Rejects with StoreError, before loading anything, if there is no server or the user may not read the
-   * project.
+   * project. If the file was published for a role, the store loads the user's scope from the server instead.
    */
   join(options?: JoinOptions): Promise<Store>;
   /** Stops the worker. Running queries reject with `closed`. */

@@ -18,6 +18,8 @@ export class Publisher {
   /** Whether the server lists the changed pages. */
   listsPages = true;
   reachable = true;
+  /** The role for which the files are announced. */
+  role: string | undefined;
   /** Tokens of calls that were cancelled. */
   private readonly cancelled = new Set<string>();
   private tokenCount = 0;
@@ -74,6 +76,7 @@ export class Publisher {
       size,
       page_size: pageSize,
       hash,
+      role: this.role,
       url: `${address}${this.signature}`,
     };
     if (pathname === `/v1/projects/${PROJECT}/snapshot` || pathname === '/files/latest.json')

@@ -374,6 +374,18 @@ describe('a viewer', () => {
     store.close();
   });
 
+  it('loads the scope of its user if its file was published for a role (V7)', async () => {
+    const server = createServer();
+    const publisher = new Publisher(server);
+    publisher.role = 'guest';
+    const viewer = await publisher.open({ base: 'http://fake/files' });
+    const before = viewer.traffic.requests;
+    const store = await viewer.join({ url: 'http://fake' });
+    expect(server.requests.filter((request) => request.endsWith('/db'))).toHaveLength(1);
+    expect(viewer.traffic.requests).toBe(before);
+    store.close();
+  });
+
   it('reports that there is no server to join, without downloading anything (V7)', async () => {
     const publisher = new Publisher(createServer());
     const viewer = await publisher.open();
