@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import copy
 import json
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import asynccontextmanager, closing
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
@@ -17,6 +18,7 @@ import pytest
 
 from sharelite.config import Limits
 from sharelite.storage.snapshots.manifest import SnapshotHash
+from sharelite.transfer.scope_files import ScopeFiles
 from tests.support.building_site import MARKER, OWNER, ROWS, SITE, TEXT, create_site, table
 from tests.support.command_line import error_of, output_of
 from tests.support.in_process_cluster import in_process_cluster
@@ -54,7 +56,7 @@ def ids(response: httpx.Response, table: str) -> list[str]:
     return [id for (id,) in read(response, f'SELECT id FROM "{table}" ORDER BY id')]
 
 
-def test_a_contractor_loads_exactly_the_rows_of_their_role(server: ServerThread, site: str) -> None:  # P26 P33
+def test_a_contractor_loads_exactly_the_rows_of_their_role(server: ServerThread, site: str) -> None:  # P26, P33
     file = load(server, "con", site)
     assert {name: ids(file, name) for name in ("layer", "element", "element.checks", "comment", "folder")} == {
         "layer": ["pipes", "walls"],
@@ -96,7 +98,7 @@ def test_a_range_request_gets_the_whole_file_of_a_scope(server: ServerThread, si
     assert len(file.content) == int(file.headers["sharelite-size"])
 
 
-def test_a_selection_narrows_what_the_role_reads(server: ServerThread, site: str) -> None:  # P27 P33
+def test_a_selection_narrows_what_the_role_reads(server: ServerThread, site: str) -> None:  # P27, P33
     only = {"element": {"storey": "S1"}}
     assert ids(load(server, "ed", site, only=only), "element") == ["pipe", "secret-safe", "wall"]
     assert ids(load(server, "con", site, only=only), "element") == ["wall"]
@@ -156,6 +158,34 @@ def test_equal_scopes_share_a_file_until_the_next_commit(server: ServerThread) -
     assert ids(load(server, "gus", project), "element") == ["roof", "wall"]
 
 
+def test_a_member_who_is_removed_while_the_file_is_built_does_not_get_it(
+    server: ServerThread, monkeypatch: pytest.MonkeyPatch
+) -> None:  # P9
+    owner = Caller(server, OWNER)
+    project = create_site(owner)
+    hold = ScopeFiles.hold
+
+    @asynccontextmanager
+    async def hold_and_remove(*arguments: Any) -> AsyncIterator[Any]:
+        async with hold(*arguments) as file:
+            await asyncio.to_thread(owner.do, "DELETE", f"projects/{project}/members/gus")
+            yield file
+
+    monkeypatch.setattr(ScopeFiles, "hold", hold_and_remove)
+    assert load(server, "gus", project).status_code == 404
+
+
+def test_shared_texts_follow_their_rows(server: ServerThread) -> None:  # P26
+    owner = Caller(server, OWNER)
+    project = create_site(owner)
+    update = {"data": {"$b": "AAA="}}
+    changes = [["i", "element.notes._updates", [row, f"for-{row}"], update] for row in ("wall", "secret-safe")]
+    owner.do("POST", f"projects/{project}/mutations", {"changes": changes})
+    assert read(load(server, "gus", project), 'SELECT DISTINCT "_parent.id" FROM "element.notes._updates"') == [
+        ("wall",)
+    ]
+
+
 def test_a_scope_that_is_too_large_names_the_option(server: ServerThread) -> None:
     owner = Caller(server, OWNER)
     project = create_site(owner)
@@ -198,7 +228,7 @@ def test_contract_changes_name_only_what_is_visible(server: ServerThread) -> Non
     assert MARKER.encode() not in file.content
 
 
-def test_the_file_of_a_role_is_published_from_a_server_and_from_its_data(tmp_path: Path) -> None:  # I9 P32 P33
+def test_the_file_of_a_role_is_published_from_a_server_and_from_its_data(tmp_path: Path) -> None:  # I9, P32, P33
     role = ("--role", "contractor", "--set", "layers=walls", "--set", "roots=[]")
     with ServerThread(tmp_path / "data", authenticate=login) as server:
         project = create_site(Caller(server, OWNER))

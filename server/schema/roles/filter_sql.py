@@ -137,7 +137,7 @@ def _widening(rows: RowFilter | None) -> Iterator[RowFilter]:
 
 def _is_implied(test: Test, known: Iterable[RefersTo]) -> bool:
     return isinstance(test, RefersTo) and any(
-        (other.columns, other.target) == (test.columns, test.target) and test.rows in _widening(other.rows)
+        (other.columns, other.target) == (test.columns, test.target) and test.rows in list(_widening(other.rows))
         for other in known
     )
 

@@ -248,6 +248,7 @@ class _DocumentWriter:
             return self._copy(schema)
         whole = {name for name, member in group.members.items() if member is real.members[name]}
         properties = schema.get("properties", {})
+        alternatives = schema.get("anyOf") or schema.get("oneOf") or ()
         implied: Schema = {
             "required": [name for name in schema.get("required", ()) if name in whole],
             "properties": {name: self._copy(inner) for name, inner in properties.items() if name in whole},
@@ -257,7 +258,7 @@ class _DocumentWriter:
                 if name in whole
             },
             "allOf": [self._condition(inner, group, real) for inner in schema.get("allOf", ())],
-            "anyOf": [self._condition(inner, group, real) for inner in schema.get("anyOf", schema.get("oneOf", ()))],
+            "anyOf": [self._condition(inner, group, real) for inner in alternatives],
             "discriminator": {"propertyName": tag} if (tag := discriminator_of(schema)) in whole else None,
         }
         return {name: value for name, value in implied.items() if value}

@@ -70,7 +70,9 @@ def create_database(contract: Contract) -> apsw.Connection:
         {"folder": rows_of("parent"), "note": rows_of("folder"), "note.lines": rows_of("_parent.id")}
     ),
 )
-def test_sql_and_the_matcher_find_the_same_rows(reads: Any, only: Any, tables: dict[str, list[Row]]) -> None:  # P26 P27
+def test_sql_and_the_matcher_find_the_same_rows(
+    reads: Any, only: Any, tables: dict[str, list[Row]]
+) -> None:  # P26, P27
     role = GrantedRole("custom", rules=json.dumps({name: {"read": read} for name, read in reads.items()}))
     scope = bind_scope(CONTRACT, role, "eva", json.dumps(only))
     matcher = RowMatcher(lambda name, _, values: next((row for row in tables[name] if (row["id"],) == values), None))

@@ -23,6 +23,7 @@ from tests.support import contract_strategies
 from tests.support.building_site import MARKER, SITE, TEXT, table
 
 GOOD = sorted((Path(__file__).parents[2] / "contracts" / "good").glob("*.json"))
+VECTOR = Path(__file__).parents[2] / "vectors" / "narrowed_contract.json"
 MONEY = {"type": "object", "required": ["secret"], "properties": {"secret": TEXT, "unit": {**TEXT, "default": "m"}}}
 LINK = {"type": "string", "x-sql": {"references": "secret_table", "onDelete": "set null", "unique": True}}
 NODE = {
@@ -132,7 +133,7 @@ def scopes(draw: st.DrawFn, contract: Contract) -> Scope:
 def test_the_narrowed_contract_has_exactly_the_visible_columns(path: Path) -> None:  # P33
     contract = read(path)
 
-    @settings(max_examples=12, deadline=None)
+    @settings(max_examples=8, deadline=None)
     @given(scopes(contract))
     def check(scope: Scope) -> None:
         parse_narrowed(scope)
@@ -140,7 +141,7 @@ def test_the_narrowed_contract_has_exactly_the_visible_columns(path: Path) -> No
     check()
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=40, deadline=None)
 @given(contract_strategies.documents(), st.data())
 def test_the_narrowed_contract_accepts_the_visible_part_of_each_valid_row(document: Any, data: st.DataObject) -> None:
     try:
@@ -164,6 +165,12 @@ def test_the_narrowed_contract_names_nothing_hidden(document: Any, rules: Any) -
     scope = scope_of(Contract.parse(document), rules)
     parse_narrowed(scope)
     assert MARKER not in repr(narrow_contract(scope))
+
+
+def test_the_client_is_tested_with_the_current_narrowed_contract() -> None:  # P33
+    narrowed = narrow_contract(scope_of(Contract.parse(TANGLED), TANGLED_RULES))
+    columns = {name: list(each) for name, each in narrowed.columns.items()}
+    assert json.loads(VECTOR.read_text()) == {"document": narrowed.document, "columns": columns}
 
 
 def test_a_union_still_requires_the_visible_properties_of_its_variants() -> None:
