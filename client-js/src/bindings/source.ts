@@ -70,6 +70,17 @@ export function statusSource(store: Store): ObservableValue<Status> {
   );
 }
 
+/** The answer may depend on the role and on any row, and each commit and each write changes the status. */
+export function canWriteSource(store: Store, path: string | undefined): ObservableValue<boolean> {
+  const read = (): boolean => store.canWrite(path);
+  const watch = (notify: (canWrite: boolean) => void): Unsubscribe => {
+    const update = (): void => notify(read());
+    const cleanup = [store.on('status', update), store.on('drafts', update)];
+    return () => cleanup.forEach((unsubscribe) => unsubscribe());
+  };
+  return source(read, watch, Object.is);
+}
+
 export function rejectedSource({ rejected }: Store): ObservableValue<readonly RejectedEdit[]> {
   return source(
     () => rejected.list,

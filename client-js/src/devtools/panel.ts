@@ -65,12 +65,14 @@ export function showPanel(store: Store, recorder: Recorder, network: SimulatedNe
   const badge = element('button', { onclick: togglePanel });
 
   const render = (): void => {
-    const { connection, version, pending, error } = store.status;
+    const { connection, version, pending, error, role, hides, only } = store.status;
     const { conditions } = network;
     const parts = [
       'Sharelite',
       texts.connection[connection],
       `v${version}`,
+      hides && role,
+      only && `only ${preview(only)}`,
       pending && texts.waiting(pending),
       conditions.latency && `+${conditions.latency} ms`,
     ];

@@ -33,6 +33,7 @@ import type {
   Presence,
   Registered,
   RejectedEdit,
+  RowSelection,
   Sender,
   Sent,
   Status,
@@ -43,7 +44,9 @@ import type {
   WriteOptions,
 } from '../api.js';
 import { entryAt, writeInto } from '../bindings/entry.js';
+import { applySelection, LOADED, type SelectionState } from '../bindings/selection.js';
 import {
+  canWriteSource,
   contractSource,
   draftSource,
   undoManagerOf,
@@ -138,6 +141,27 @@ export function useStatus(): Status {
   const store = useStore();
   const source = useMemo(() => statusSource(store), [store]);
   return useSource(source);
+}
+
+/** Whether the user may write at a path, or without one, anywhere. Follows the row's values and the user's rights. */
+export function useCanWrite<K extends string>(path?: PathOf<Registered, K>): boolean {
+  const store = useStore();
+  const source = useMemo(() => canWriteSource(store, path), [store, path]);
+  return useSource(source);
+}
+
+/**
+ * Calls `store.select` whenever `only` has another content. A store has one selection, so use it in one component. The
+ * selection stays when that component unmounts.
+ */
+export function useSelection(only: RowSelection | undefined): SelectionState {
+  const store = useStore();
+  const [state, setState] = useState(LOADED);
+  // Callers usually pass a new object on each render.
+  const text = JSON.stringify(only);
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `text` compares the content instead of the object.
+  useEffect(() => applySelection(store, only, setState), [store, text]);
+  return state;
 }
 
 /** This user's rejected edits. Retry, edit or drop them with `useStore().rejected`. */

@@ -12,6 +12,7 @@ import type {
   PathOf,
   Presence,
   Registered,
+  RowSelection,
   Status,
   Store,
   Tree,
@@ -20,7 +21,9 @@ import type {
   Value,
 } from '../api.js';
 import { entryAt, writeInto } from '../bindings/entry.js';
+import { applySelection, type SelectionState } from '../bindings/selection.js';
 import {
+  canWriteSource,
   contractSource,
   undoManagerOf,
   pathSource,
@@ -92,6 +95,22 @@ export function query<T = Record<string, Value>>(
 
 /** The store's status: connection, version and number of pending mutations. */
 export const status = (store: Store): Readable<Status> => readable(statusSource(store));
+
+/** Whether the user may write at a path, or without one, anywhere. Follows the row's values and the user's rights. */
+export function canWrite<P = Registered, K extends string = string>(
+  store: Store<P>,
+  path?: PathOf<P, K>,
+): Readable<boolean> {
+  return readable(canWriteSource(store as Store, path));
+}
+
+/** Calls `store.select` when you subscribe, unless the store has this selection, and tells how far it is. */
+export function selection<P = Registered>(
+  store: Store<P>,
+  only: RowSelection<P> | undefined,
+): Readable<SelectionState> {
+  return { subscribe: (run) => applySelection(store as Store, only as RowSelection | undefined, run) };
+}
 
 /** The other clients, by client id. */
 export const peers = (store: Store): Readable<Presence['peers']> => readable(peersSource(store));

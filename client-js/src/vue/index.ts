@@ -27,6 +27,7 @@ import type {
   PathOf,
   Registered,
   RejectedEdit,
+  RowSelection,
   Sender,
   Status,
   Store,
@@ -35,7 +36,9 @@ import type {
   Value,
 } from '../api.js';
 import { entryAt, writeInto } from '../bindings/entry.js';
+import { applySelection, LOADED, type SelectionState } from '../bindings/selection.js';
 import {
+  canWriteSource,
   contractSource,
   undoManagerOf,
   pathSource,
@@ -130,6 +133,33 @@ export function useQuery<T = Record<string, Value>>(
 export function useStatus(): Readonly<ShallowRef<Status>> {
   const store = useStore();
   return useSource(() => statusSource(store));
+}
+
+/** Whether the user may write at a path, or without one, anywhere. Follows the row's values and the user's rights. */
+export function useCanWrite<K extends string = string, G extends string = string>(
+  path?: PathRef<K, G>,
+): Readonly<ShallowRef<boolean>> {
+  const store = useStore();
+  return useSource(() => canWriteSource(store, toValue<string | undefined>(path)));
+}
+
+/**
+ * Calls `store.select` whenever `only` has another content. A store has one selection, so use it in one component. The
+ * selection stays when that component unmounts.
+ */
+export function useSelection(only: MaybeRefOrGetter<RowSelection | undefined>): Readonly<ShallowRef<SelectionState>> {
+  const store = useStore();
+  const state = shallowRef(LOADED);
+  watch(
+    () => JSON.stringify(toValue(only) ?? null),
+    (text, _, onCleanup) => {
+      // A plain copy, because the application may change its reactive object.
+      const copy = (JSON.parse(text) as RowSelection | null) ?? undefined;
+      onCleanup(applySelection(store, copy, (next) => (state.value = next)));
+    },
+    { immediate: true },
+  );
+  return state;
 }
 
 /** This user's rejected edits. Retry, edit or drop them with `useStore().rejected`. */

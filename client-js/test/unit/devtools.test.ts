@@ -129,3 +129,10 @@ it('shares the conditions with a window that opens later, in both directions (G6
   other.set({ isOffline: false });
   await vi.waitUntil(() => store.status.connection === 'online', 30_000);
 });
+
+it('shows the selection, and a role that hides something', async () => {
+  server.welcomeOverrides = { role: 'guest', hides: true };
+  await store.select({ annotation: { name: 'One' } });
+  click('Sharelite');
+  expect(all('.badge')[0]!.textContent).toContain('guest · only {"annotation":{"name":"One"}}');
+});

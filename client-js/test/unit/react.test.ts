@@ -7,12 +7,14 @@ import type { Store, Tree } from '../../src/api.js';
 import {
   DraftProvider,
   StoreProvider,
+  useCanWrite,
   useContract,
   useDraft,
   useList,
   usePresence,
   useQuery,
   useRow,
+  useSelection,
   useStatus,
   useStore,
   useUndo,
@@ -229,5 +231,44 @@ describe('React', () => {
     const none = probe(() => useFieldsAt('annotation/a1/nowhere'));
     await render(h('div', null, element, none.element));
     expect([values.at(-1), none.values.at(-1)]).toEqual([['size', 'family'], undefined]);
+  });
+});
+
+describe('roles and selections', () => {
+  it('useCanWrite follows the row and the rights (G12)', async () => {
+    const { values, element } = probe(() => useCanWrite('annotation/a1/x'));
+    await render(element);
+    const write = [[{ column: 'name', in: ['One'] }]];
+    const rules = { annotation: { read: [[]], selected: [[]], write, change: null } };
+    const seen = [values.at(-1)];
+    for (const rights of [{ role: 'reader' }, { role: 'author', rules }]) {
+      await act(async () => {
+        server.broadcast({ type: 'rights', ...rights });
+        await waitForIdle();
+      });
+      seen.push(values.at(-1));
+    }
+    await remote(['u', 'annotation', ['a1'], { name: 'Another' }]);
+    expect([...seen, values.at(-1)]).toEqual([true, false, true, false]);
+  });
+
+  it('useSelection loads once for each content, and again after the store was offline (G12)', async () => {
+    let state: unknown;
+    const Part = ({ name }: { name: string }): null => {
+      state = useSelection({ annotation: { name } });
+      return null;
+    };
+    const show = async (name: string): Promise<unknown[]> => {
+      await render(h(Part, { name }));
+      await act(waitForIdle);
+      return [store.status.only, state, server.requests.filter((request) => request.endsWith('/db')).length];
+    };
+    await show('One');
+    expect(await show('One')).toEqual([{ annotation: { name: 'One' } }, { isLoading: false }, 2]);
+    server.reachable = false;
+    expect(await show('Two')).toMatchObject([{ annotation: { name: 'One' } }, { error: { code: 'unreachable' } }, 3]);
+    server.reachable = true;
+    await act(() => server.clock.advance(1000));
+    expect(await show('Two')).toEqual([{ annotation: { name: 'Two' } }, { isLoading: false }, 4]);
   });
 });

@@ -1,7 +1,7 @@
 /** Svelte's store contract: `subscribe` calls back immediately, and `set` writes. */
 import { expect, it } from 'vitest';
 import type { Store, Tree } from '../../src/api.js';
-import { list, query, status, undo, value, type Readable } from '../../src/svelte/index.js';
+import { canWrite, list, query, selection, status, undo, value, type Readable } from '../../src/svelte/index.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
@@ -49,4 +49,13 @@ it('stores exist for lists, queries, status, undo and presence (G3)', async () =
   expect(steps.values.map(({ canUndo }) => canUndo)).toEqual([false, true]);
   await waitForIdle();
   expect(record(status(store)).values).toMatchObject([{ pending: 0, connection: 'online' }]);
+});
+
+it('stores load a selection and follow the rights (G12)', async () => {
+  const { server, store } = await setUp();
+  server.welcomeOverrides = { role: 'reader' };
+  const only = { annotation: { name: 'One' } };
+  const [allowed, state] = [record(canWrite(store, 'annotation/a1/x')), record(selection(store, only))];
+  await expect.poll(() => state.values).toEqual([{ isLoading: true }, { isLoading: false }]);
+  expect([store.status.only, allowed.values]).toEqual([only, [true, false]]);
 });

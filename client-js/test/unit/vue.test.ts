@@ -5,10 +5,12 @@ import { describe, expect, it } from 'vitest';
 import {
   provideDraft,
   storePlugin,
+  useCanWrite,
   useList,
   usePresence,
   useQuery,
   useRow,
+  useSelection,
   useStatus,
   useStore,
   useUndo,
@@ -104,4 +106,17 @@ describe('Vue', () => {
   it('explains a missing store (G3)', () => {
     expect(() => createApp({}).runWithContext(() => useStore())).toThrow('provideStore');
   });
+});
+
+it('Vue selects when a ref changes, and follows the rights (G12)', async () => {
+  const { server, store, setup } = await setUp();
+  const name = ref('One');
+  const [state, canWrite] = setup(
+    () => [useSelection(() => ({ annotation: { name: name.value } })), useCanWrite('annotation/a1/x')] as const,
+  );
+  expect([state.value, canWrite.value]).toEqual([{ isLoading: true }, true]);
+  server.welcomeOverrides = { role: 'reader' };
+  name.value = 'Two';
+  await expect.poll(() => state.value).toEqual({ isLoading: false });
+  expect([store.status.only, canWrite.value]).toEqual([{ annotation: { name: 'Two' } }, false]);
 });
