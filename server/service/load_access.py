@@ -46,6 +46,7 @@ class VisibleContract(NamedTuple):
     hash: str
     document: Schema
     changes: list[ContractChange]
+    epoch: str
 
 
 class LoadAccess:
@@ -61,15 +62,16 @@ class LoadAccess:
     async def contract(self, version: int | None) -> VisibleContract:
         """The contract of a version (None: the current one), and the changes that led to it."""
         if version is not None or self._access.require(ProjectAction.LOAD).reads_everything:
-            contract, changes = await self._access.contract(version)
-            return VisibleContract(contract.hash, contract.document, changes)
+            async with self._access.hold(ProjectAction.LIST_TABLES) as project:
+                contract, changes = await self._access.contract(version)
+                return VisibleContract(contract.hash, contract.document, changes, project.epoch)
         async with self._access.hold(ProjectAction.LOAD) as project:
             for _ in range(ATTEMPTS):
                 contract = project.contract
                 changes = await project.history.contract_changes()
                 scope = self._access.scope(project, ProjectAction.LOAD)
                 if scope.contract is contract and all(change.version <= project.version for change in changes):
-                    return await project.readers.run(_visible_contract, scope, changes)
+                    return await project.readers.run(_visible_contract, scope, changes, project.epoch)
                 await asyncio.sleep(PAUSE_SECONDS)
         raise ContractOutdated
 
@@ -128,5 +130,5 @@ class LoadAccess:
         return ClientRights.of(user or ANONYMOUS_IDENTITY.user, role.name, scope), scope
 
 
-def _visible_contract(scope: Scope, changes: list[ContractChange]) -> VisibleContract:
-    return VisibleContract(scope.contract.hash, narrow_contract(scope).document, narrow_changes(scope, changes))
+def _visible_contract(scope: Scope, changes: list[ContractChange], epoch: str) -> VisibleContract:
+    return VisibleContract(scope.contract.hash, narrow_contract(scope).document, narrow_changes(scope, changes), epoch)

@@ -77,6 +77,7 @@ def test_file_and_contract_contain_nothing_hidden(server: ServerThread, site: st
     assert read(file, "SELECT seq, row_digest, length(log_digest) FROM _sharelite WHERE id=1") == [(None, None, 8)]
     ((hash, document),) = read(file, "SELECT contract_hash, contract FROM _sharelite WHERE id=2")
     assert json.loads(document) == contract.json()["document"]
+    assert contract.json()["epoch"] == file.headers["sharelite-epoch"]
     assert hash == contract.json()["hash"] == Caller(server, OWNER).do("GET", f"projects/{site}/contract")["hash"]
 
 

@@ -149,12 +149,14 @@ class ProjectList(Struct):
 
 class ProjectContract(Struct):
     """`name`: None for a contract that belongs to the project alone. `changes`: the changes of the contract that led to
-    this one, with the tables and columns that they renamed, dropped and added."""
+    this one, with the tables and columns that they renamed, dropped and added. `epoch`: the identity of the
+    project's log."""
 
     name: str | None
     hash: str
     document: dict[str, Any]
     changes: list[ContractChange]
+    epoch: str
 
 
 class TableReference(Struct):
