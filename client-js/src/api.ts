@@ -426,6 +426,11 @@ export interface Sender {
    * Whether the sender may write anything in this project. Do not treat messages of senders who cannot as trusted data.
    */
   canEdit: boolean;
+  /**
+   * Only with a signal of a role of the contract: the tables that the sender may write. `change`: as in `WriteRule`.
+   * `owners`: the columns that must have the sender's name. Other conditions of the role are not revealed.
+   */
+  writes?: { readonly [table: string]: { change: readonly string[] | null; owners: readonly string[] } };
 }
 
 /** The clients that have the project open, and the state that each of them publishes. Never stored. */

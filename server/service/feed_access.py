@@ -80,7 +80,7 @@ class FeedAccess:
         except BadRequest as invalid:
             return self.session_rights(project, None)[0], CursorGone(str(invalid))
         part = None if scope is None or scope.is_whole else scope
-        return SessionRights(granted.role, granted.writes, for_client, part), None
+        return SessionRights(granted.role, granted.writes, for_client, part, for_client.write_limits()), None
 
     async def follow(self, after: int | None) -> AsyncGenerator[EncodedCommit]:
         """Yield every commit after a version (None: from now on) once and in order, and reopen the project if it stops.

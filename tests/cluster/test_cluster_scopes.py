@@ -34,4 +34,6 @@ def test_the_content_of_presence_and_signals_stays_hidden_on_other_nodes(cluster
         editor.send("presence", state="secret")
         assert guest.receive()["peers"] == {editor.client: {}}
         guest.send("signal", topic="look", data=1)
-        assert editor.receive()["by"] == {"user": "gus", "role": "guest", "can_edit": True, "name": "Gus"}
+        signal = editor.receive()
+        assert signal["by"] == {"user": "gus", "role": "guest", "can_edit": True, "name": "Gus"}
+        assert signal["writes"] == {"comment": {"change": None, "owners": ["author"]}}

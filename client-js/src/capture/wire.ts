@@ -177,3 +177,8 @@ export function isMutationId(json: unknown): json is MutationId {
 export function isSameId(a: MutationId | undefined, b: MutationId): boolean {
   return a?.[0] === b[0] && a[1] === b[1];
 }
+
+/** A change with only what its writer has entered. */
+export function withoutOldValues([op, table, key, now = null]: WireChange): WireChange {
+  return [op, table, key, now, {}];
+}

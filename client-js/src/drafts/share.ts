@@ -3,8 +3,9 @@
  * are never written by the clients that show them.
  */
 import type { Draft, Presence, Sender, SharedDrafts, Store, Unsubscribe } from '../api.js';
-import { keyText, decodeChange, type WireChange, WireError } from '../capture/wire.js';
+import { keyText, decodeChange, withoutOldValues, type WireChange, WireError } from '../capture/wire.js';
 import { changedPaths } from '../paths/build-paths.js';
+import type { Core } from '../core/core.js';
 import type { Change, DraftId } from '../core/core-types.js';
 import { StoreError, invalid } from '../errors.js';
 import { Callbacks } from '../callbacks.js';
@@ -48,7 +49,9 @@ export function shareDraft(store: Store, draft: Draft): Unsubscribe {
     if (store.status.connection === 'closed') return;
     lastSent = host.timers.elapsed();
     cancelTimer = host.timers.after(RESEND_MS, publish);
-    broadcast(store, { draft: id, changes: (draft.open ? host.localDrafts.state(draft) : draft.lastState).changes });
+    const { changes } = draft.open ? host.localDrafts.state(draft) : draft.lastState;
+    // The old values may be from a time when this user could read more.
+    broadcast(store, { draft: id, changes: changes.map(withoutOldValues) });
   };
   const schedulePublish = (): void => {
     if (!draft.open) return void (draft.state === 'sending' ? undefined : stop());
@@ -127,7 +130,7 @@ class RemoteDrafts implements SharedDrafts {
     for (const name of [...this.layers.keys()]) this.removeLayer(name);
   }
 
-  /** Any client can send a signal, so the drafts of users who may not edit are ignored. The others are only shown. */
+  /** Any client can send a signal, so a draft is ignored if its sender may not write all of it. Others are only shown. */
   private receive(data: unknown, from: string, by: Sender): void {
     // Windows of the same user have the draft itself.
     if (this.host.channel?.clients.has(from)) return;
@@ -138,7 +141,9 @@ class RemoteDrafts implements SharedDrafts {
     try {
       const layer = this.layers.get(name) ?? { from, id: undefined, changes: [], cancelExpiry: () => undefined };
       const decoded = changes.map(decodeChange);
-      layer.changes = decoded;
+      const { core } = this.host.loaded;
+      if (!decoded.every((change) => mayWrite(by, change, core))) return this.removeLayer(name);
+      layer.changes = decoded.filter(([, table, key]) => core.tables.get(table)?.key.length === key.length);
       layer.hideAtVersion = undefined;
       this.layers.set(name, layer);
       layer.cancelExpiry();
@@ -217,6 +222,23 @@ class RemoteDrafts implements SharedDrafts {
     }
     return covered;
   }
+}
+
+/** Checks tables, columns and the owners of rows. The server does not reveal the other conditions of a role. */
+function mayWrite({ user, role, writes = {} }: Sender, [op, name, key, now]: Change, core: Core): boolean {
+  if (role === 'editor' || role === 'owner') return true;
+  const table = core.tables.get(name);
+  if (!Object.hasOwn(writes, name) || table?.key.length !== key.length) return false;
+  const { change, owners } = writes[name]!;
+  if (change !== null && (op !== 'u' || !Object.keys(now).every((column) => change.includes(column)))) return false;
+  // An insert is shown in place of a row with the same key.
+  const before = core.row(name, key);
+  const after = op === 'd' || (op === 'u' && before === undefined) ? undefined : { ...before, ...now };
+  return owners.every((column) =>
+    table.key.includes(column)
+      ? key[table.key.indexOf(column)] === user
+      : [before, after].every((cells) => cells === undefined || cells[column] === user),
+  );
 }
 
 function keyOf(covered: Map<string, Set<string> | undefined>): string {

@@ -13,7 +13,14 @@ import type {
   Unsubscribe,
   WriteOptions,
 } from '../api.js';
-import { decodeChange, decodeKey, encodeChange, type Json, type WireChange } from '../capture/wire.js';
+import {
+  decodeChange,
+  decodeKey,
+  encodeChange,
+  withoutOldValues,
+  type Json,
+  type WireChange,
+} from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
 import type { UnappliedEdit } from '../core/core-draft.js';
 import type { Operation, Rename, Writer } from '../core/core-types.js';
@@ -63,11 +70,7 @@ export class Rejected implements RejectedEdits {
       mutation: { changes, contract },
     } = this.find(id);
     if (changes === undefined) throw invalid('a call of a server function cannot be edited as a draft');
-    const draft = this.host.localDrafts.reopen(
-      changes.map(([op, table, key, now = null]) => [op, table, key, now, {}]),
-      contract,
-      options,
-    );
+    const draft = this.host.localDrafts.reopen(changes.map(withoutOldValues), contract, options);
     this.drop(id);
     return draft;
   }

@@ -135,7 +135,7 @@ const READERS: Record<string, (json: Json) => FromServer> = {
   signal: (json) => ({
     type: 'signal',
     from: text(json, 'from'),
-    by: sender(json.by),
+    by: { ...sender(json.by), ...(isObject(json.writes) && { writes: json.writes as NonNullable<Sender['writes']> }) },
     topic: text(json, 'topic'),
     data: json.data,
   }),

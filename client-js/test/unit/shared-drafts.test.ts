@@ -99,11 +99,13 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
   it('is not shown if its user may not edit (E9)', async () => {
     const { server, ben } = await openTwo();
     const shown = showDrafts(ben);
+    let writes: object | undefined;
     const receiveDraft = async (by: object | undefined, ...changes: unknown[]): Promise<unknown[]> => {
       server.broadcast({
         type: 'signal',
         from: 'c'.repeat(32),
         by,
+        writes,
         topic: 'sharelite draft',
         data: { draft: 1, changes },
       });
@@ -116,10 +118,54 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     expect(await receiveDraft({ user: 'anonymous', role: 'reader' }, moved, added)).toEqual(nothing);
     expect(await receiveDraft(undefined, moved, added)).toEqual(nothing);
     const commenter = { user: 'eva', role: 'inspector', can_edit: true };
+    expect(await receiveDraft(commenter, moved)).toEqual(nothing);
+    writes = { annotation: { change: ['x'], owners: [] } };
     expect(await receiveDraft(commenter, moved)).toEqual([7, undefined, 1]);
-    expect(await receiveDraft({ ...commenter, can_edit: false }, moved, added)).toEqual(nothing);
-    expect((await receiveDraft(commenter, ['i', 'nowhere', ['a'], {}])).slice(0, 2)).toEqual([0, undefined]);
+    expect(await receiveDraft(commenter, moved, added)).toEqual(nothing);
+    expect(await receiveDraft(commenter, ['i', 'nowhere', ['a'], {}])).toEqual(nothing);
+    writes = { annotation: { change: null, owners: ['name'] } };
+    const own = ['i', 'annotation', ['a9'], { name: 'eva', order: 'a9' }];
+    expect(await receiveDraft(commenter, own)).toEqual([0, 'eva', 1]);
+    for (const change of [
+      added,
+      ['u', 'annotation', ['a1'], { x: 7, name: 'eva' }, { name: 'eva' }],
+      ['i', 'annotation', ['a1'], { x: 7, name: 'eva' }],
+      ['d', 'annotation', ['a1'], null, { name: 'eva' }],
+    ])
+      expect(await receiveDraft(commenter, change)).toEqual(nothing);
     shown.stop();
+  });
+
+  it('shows only the parts that fit the tables, columns and rows of this store (E9)', async () => {
+    const { anna, ben } = await openTwo();
+    const shown = showDrafts(ben);
+    const before = ben.get('annotation');
+    const changes = [
+      ['i', 'invoice', ['i1'], { text: 'x' }],
+      ['u', 'annotation', ['a1'], { cost: 1, x: 7 }, {}],
+      ['u', 'annotation', ['a7'], { x: 1 }, {}],
+      ['u', 'annotation', [], { x: 1 }, {}],
+      ['d', 'annotation', ['a8'], null, {}],
+      ['i', 'annotation.points', ['a7', 'p1'], { _order: 'a0' }],
+    ];
+    anna.signal('sharelite draft', { draft: 1, changes });
+    await waitForIdle();
+    expect([ben.get(X), await ben.query('SELECT count(*) AS n FROM "annotation.points"')]).toEqual([7, [{ n: 1 }]]);
+    expect((await ben.set('annotation/a2/x', 0.5).confirmed).kind).toBe('committed');
+    await ben.set('annotation/a2/x', null).confirmed;
+    shown.stop();
+    expect(ben.get('annotation')).toEqual(before);
+  });
+
+  it('is sent without the values below it', async () => {
+    const { server, anna } = await openTwo();
+    const draft = anna.draft();
+    shareDraft(anna, draft);
+    draft.transact((t) => t.delete('annotation/a2'));
+    await server.clock.advance(100);
+    const { data } = server.received.findLast(({ type }) => type === 'signal')!;
+    expect(data).toMatchObject({ changes: [['d', 'annotation', ['a2'], null, {}]] });
+    expect(JSON.stringify(data)).not.toContain('Two');
   });
 
   it('is removed as soon as presence reports that its user has left (E9)', async () => {

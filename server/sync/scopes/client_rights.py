@@ -6,6 +6,7 @@ from typing import Any
 
 from msgspec import Struct
 
+from ...common.model import BUILT_IN_ROLES
 from ...schema.roles.row_filter import InRange, OneOf, RowFilter, Test
 from ...schema.roles.scope import Scope, TableScope
 from ..wire_format import encode_value
@@ -25,6 +26,16 @@ class WriteRule(Struct, frozen=True):
     selected: WireCondition
     write: WireCondition
     change: list[str] | None
+
+
+class WriteLimit(Struct, frozen=True):
+    """What other clients learn of a `WriteRule`: nothing that depends on the parameters or the selection.
+
+    `owners`: the columns that must have the user's name.
+    """
+
+    change: list[str] | None
+    owners: list[str]
 
 
 class ClientRights(Struct, frozen=True, omit_defaults=True):
@@ -51,6 +62,20 @@ class ClientRights(Struct, frozen=True, omit_defaults=True):
         hides = not scope.reads_everything
         digest = None if scope.is_whole else scope.digest
         return ClientRights(user, role, rules, digest, hides, scope.role_digest if hides else None)
+
+    def write_limits(self) -> dict[str, WriteLimit] | None:
+        """By table, so that other clients can check a shared draft (SPEC E9). None for a built-in role."""
+        if self.rules is None or self.role in BUILT_IN_ROLES:
+            return None
+        return {
+            name: WriteLimit(rule.change, sorted(_owners(rule.read, self.user) | _owners(rule.write, self.user)))
+            for name, rule in self.rules.items()
+        }
+
+
+def _owners(condition: WireCondition, user: str) -> set[str]:
+    by_clause = [{test["column"] for test in clause if test.get("in") == [user]} for clause in condition]
+    return set.intersection(*by_clause) if by_clause else set()
 
 
 def _rule(table: TableScope) -> WriteRule:

@@ -260,7 +260,7 @@ class ClientSession:
 
     @property
     def peer(self) -> PresencePeer:
-        return PresencePeer(self.sender, self.readable)
+        return PresencePeer(self.sender, self.readable, self.rights.writes)
 
     @property
     def hello(self) -> session_messages.Hello:

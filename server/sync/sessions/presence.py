@@ -15,6 +15,7 @@ from typing import Protocol
 from msgspec import Raw, Struct
 
 from ...config import Limits
+from ..scopes.client_rights import WriteLimit
 from . import session_messages
 from .rate_limit import TokenBucket
 from .session_messages import Sender
@@ -28,10 +29,11 @@ HIDDEN_STATE = Raw(b"{}")
 
 class PresencePeer(Struct, frozen=True, gc=False):
     """`readable`: `Scope.role_digest` of the sender; None if they read everything. Other clients must not get it,
-    because they could guess the parameters of the role from it."""
+    because they could guess the parameters of the role from it. `writes` names tables, so it goes only with signals."""
 
     sender: Sender
     readable: str | None = None
+    writes: dict[str, WriteLimit] | None = None
 
     def is_visible_with(self, readable: str | None) -> bool:
         """Whether a user with this digest may get the content that the peer sends."""
@@ -152,14 +154,14 @@ class PresenceFeed:
         ):
             return
         if update.by.sender != sender:
-            self._publish(listener.client, PresencePeer(sender, update.by.readable), update.state)
+            self._publish(listener.client, PresencePeer(sender, update.by.readable, listener.peer.writes), update.state)
 
     def signal(self, listener: Listener, topic: str, data: bytes, now: float) -> None:
         """Send a signal to all other clients. Signals of readers are dropped if their shared limit is used up."""
         by = listener.peer
         if not by.sender.can_edit and not self._reader_rate.spend(now, len(topic) + len(data)):
             return
-        self._relay(session_messages.signal(listener.client, by.sender, topic, data), by, listener)
+        self._relay(session_messages.signal(listener.client, by.sender, by.writes, topic, data), by, listener)
         if self._forwarder is not None:
             self._forwarder.signal(listener.client, by, topic, data)
 
@@ -186,7 +188,7 @@ class PresenceFeed:
         return True
 
     def signal_remote(self, client: str, by: PresencePeer, topic: str, data: bytes) -> None:
-        self._relay(session_messages.signal(client, by.sender, topic, data), by, None)
+        self._relay(session_messages.signal(client, by.sender, by.writes, topic, data), by, None)
 
     def remove_node(self, node: str) -> bool:
         """Remove all clients of a node that is unreachable. Returns whether there were any."""

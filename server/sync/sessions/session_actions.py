@@ -10,7 +10,7 @@ from msgspec import Raw, Struct
 from ...common.errors import BadRequest, CursorGone, ShareliteError
 from ...common.model import GrantedRole, Mutation, MutationId
 from ...schema.roles.scope import Scope
-from ..scopes.client_rights import ClientRights
+from ..scopes.client_rights import ClientRights, WriteLimit
 from .changefeed import BehindTail, Changefeed, FeedMessage
 from .presence import PresenceFeed
 
@@ -123,6 +123,8 @@ class SessionRights(Struct, frozen=True):
     can_edit: bool
     for_client: ClientRights
     scope: Scope | None = None
+    #: `ClientRights.write_limits`, computed once.
+    writes: dict[str, WriteLimit] | None = None
 
     @property
     def visible_part(self) -> tuple[str | None, str | None]:

@@ -12,7 +12,7 @@ from msgspec import Meta, Raw, Struct
 
 from ...common.errors import BadRequest
 from ...common.model import MutationId, Outcome, Rejection
-from ..scopes.client_rights import ClientRights
+from ..scopes.client_rights import ClientRights, WriteLimit
 
 PROTOCOL = 1
 #: How most JSON libraries begin a push. Detecting it avoids parsing this most frequent message twice.
@@ -172,8 +172,9 @@ def reset(reason: str, snapshot: Raw = NO_SNAPSHOT) -> str:
     return encode({"type": "reset", "reason": reason, "snapshot": snapshot})
 
 
-def signal(client: str, by: Sender, topic: str, data: bytes) -> str:
-    return encode({"type": "signal", "from": client, "by": by, "topic": topic, "data": Raw(data)})
+def signal(client: str, by: Sender, writes: dict[str, WriteLimit] | None, topic: str, data: bytes) -> str:
+    message = {"type": "signal", "from": client, "by": by, "topic": topic, "data": Raw(data)}
+    return encode(message if writes is None else {**message, "writes": writes})
 
 
 def presence(peers: dict[str, Raw | None], users: dict[str, Sender]) -> str:
