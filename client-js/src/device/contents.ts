@@ -3,12 +3,18 @@
  *
  * Each window has a log of its own. `Contents` combines all of them. Their order hardly matters, because versions and
  * mutation ids say what belongs together, so a record that was written twice or too late does no harm.
+ *
+ * Everything that came from the server names the rights under which it was read. A new log has only what was read under
+ * the user's present rights (SPEC B18).
  */
 import type { MutationId, RejectedEdit } from '../api.js';
+import { withoutOldValues } from '../capture/wire.js';
+import type { FileScope } from '../sync/http.js';
 import { isNewer } from '../sync/revision.js';
 import type { Identity } from '../sync/server-messages.js';
 import type { StoredPush } from '../sync/outbox.js';
 import type { StoredDraft } from '../drafts/draft.js';
+import type { SelectionRevision } from './shared-selection.js';
 
 /** A completely stored database file. */
 export interface SnapshotFile {
@@ -17,6 +23,9 @@ export interface SnapshotFile {
   project: string;
   epoch: string;
   version: number;
+  scope: FileScope;
+  /** The rights with which it was downloaded. */
+  identity: Identity;
 }
 
 /** The newest state of a draft with a name. `project`: the id of the project. */
@@ -24,12 +33,15 @@ export interface DraftRecord {
   type: 'draft';
   project: string;
   draft: StoredDraft;
+  /** `FileScope.readable` of the rows from which its original values are. */
+  readable?: string | undefined;
 }
 
-/** A record of a log. The server's messages with commits are stored unchanged. */
+/** A record of a log. The server's messages with commits are stored as they are, with `FileScope.digest` as `scope`. */
 export type LogRecord =
   | { type: 'snapshot'; snapshot: SnapshotFile }
   | { type: 'user'; userIdentity: Identity }
+  | { type: 'selection'; selection: SelectionRevision }
   | { type: 'push'; push: StoredPush }
   | { type: 'answered'; id: MutationId }
   | DraftRecord
@@ -37,10 +49,20 @@ export type LogRecord =
   | { type: 'dropped'; id: string }
   /** Answered mutations and dropped edits that other logs still contain. */
   | { type: 'finished'; ids: string[] }
-  | { type: 'commits'; commits: { v: number; id?: MutationId }[] };
+  | CommitsRecord;
+
+/** `from`, `to`: the versions that a message of a scope's feed covers. */
+interface CommitsRecord {
+  type: 'commits';
+  commits: { v: number; id?: MutationId }[];
+  scope?: string;
+  from?: number;
+  to?: number;
+}
 
 interface Commits {
   epoch: string;
+  scope: string | undefined;
   first: number;
   last: number;
   text: string;
@@ -49,6 +71,7 @@ interface Commits {
 export class Contents {
   snapshot: SnapshotFile | undefined;
   userIdentity: Identity | undefined;
+  selection: SelectionRevision | undefined;
   readonly pushes = new Map<string, StoredPush>();
   /** Mutations that open windows send themselves. */
   readonly others = new Map<string, StoredPush>();
@@ -83,6 +106,10 @@ export class Contents {
       case 'user':
         this.userIdentity = record.userIdentity;
         return;
+      case 'selection':
+        if (this.selection === undefined || isNewer(record.selection, this.selection))
+          this.selection = record.selection;
+        return;
       case 'push':
         return this.addPush(this.pushes, record.push);
       case 'draft':
@@ -96,8 +123,13 @@ export class Contents {
       case 'finished':
         return record.ids.forEach((id) => this.remove(id));
       case 'commits':
-        return this.addCommits(record.commits, text, epoch);
+        return this.addCommits(record, text, epoch);
     }
+  }
+
+  /** What the user may read now; undefined for everything. */
+  get readable(): string | undefined {
+    return this.userIdentity?.readable;
   }
 
   /** Each one after the draft in which it is nested. */
@@ -116,12 +148,13 @@ export class Contents {
 
   /** The commits that follow the snapshot without a gap. */
   private get contiguous(): Commits[] {
-    const { epoch, version = 0 } = this.snapshot ?? {};
+    const { epoch, scope, version = 0 } = this.snapshot ?? {};
     let reached = version;
     return this.commits
       .sort((a, b) => a.last - b.last)
       .flatMap((one) => {
-        if (one.epoch !== epoch || one.last <= reached || one.first > reached + 1) return [];
+        if (one.epoch !== epoch || one.scope !== scope?.digest) return [];
+        if (one.last <= reached || one.first > reached + 1) return [];
         reached = one.last;
         return [one];
       });
@@ -129,7 +162,8 @@ export class Contents {
 
   /** The records of a new log with these contents. What they do not include is forgotten. */
   compact(): string[] {
-    const { snapshot, userIdentity } = this;
+    this.dropUnreadable();
+    const { snapshot, userIdentity, selection } = this;
     this.commits = this.contiguous;
     this.done = new Set([...this.done].filter((id) => this.listed.has(id)));
     for (const [id, { draft }] of this.drafts)
@@ -138,6 +172,7 @@ export class Contents {
     const records: LogRecord[] = [
       ...(snapshot === undefined ? [] : [{ type: 'snapshot' as const, snapshot }]),
       ...(userIdentity === undefined ? [] : [{ type: 'user' as const, userIdentity }]),
+      ...(selection === undefined ? [] : [{ type: 'selection' as const, selection }]),
       ...[...this.pushes.values()].map((push) => ({ type: 'push' as const, push })),
       ...[...this.rejected.values()].map((edit) => ({ type: 'rejected' as const, edit })),
       ...this.drafts.values(),
@@ -152,16 +187,29 @@ export class Contents {
     this.commits = [];
   }
 
-  /** The newest one of the epoch that was stored last. The names of files are ascending. */
-  private addSnapshot(snapshot: SnapshotFile): void {
-    const { epoch, version, file } = this.snapshot ?? snapshot;
-    if (snapshot.epoch === epoch ? snapshot.version >= version : snapshot.file > file) this.snapshot = snapshot;
+  /** Drops what was read under other rights. Drafts keep the values that the user has entered. */
+  private dropUnreadable(): void {
+    const { readable } = this;
+    if (this.snapshot?.scope.readable !== readable) this.dropRows();
+    for (const [id, record] of this.drafts) {
+      const { draft } = record;
+      if (record.readable === readable || draft.changes === undefined) continue;
+      this.drafts.set(id, { ...record, readable, draft: { ...draft, changes: draft.changes.map(withoutOldValues) } });
+    }
   }
 
-  private addCommits(commits: { v: number; id?: MutationId }[], text: string, epoch: string): void {
+  /** The newest one of the epoch and the scope that were stored last. The names of files are ascending. */
+  private addSnapshot(snapshot: SnapshotFile): void {
+    const { epoch, scope, version, file } = this.snapshot ?? snapshot;
+    const isComparable = snapshot.epoch === epoch && snapshot.scope.digest === scope.digest;
+    if (isComparable ? snapshot.version >= version : snapshot.file > file) this.snapshot = snapshot;
+  }
+
+  private addCommits({ commits, scope, from, to }: CommitsRecord, text: string, epoch: string): void {
     for (const { id } of commits) if (id !== undefined) this.remove(String(id));
-    if (commits.length > 0 && epoch !== '')
-      this.commits.push({ epoch, first: commits[0]!.v, last: commits.at(-1)!.v, text });
+    const first = from === undefined ? commits[0]?.v : from + 1;
+    if (first !== undefined && epoch !== '')
+      this.commits.push({ epoch, scope, first, last: to ?? commits.at(-1)!.v, text });
   }
 
   private addPush(to: Map<string, StoredPush>, push: StoredPush): void {

@@ -44,7 +44,7 @@ export async function chooseCopy(
   if (known !== undefined) return { identity: { ...known, addresses }, relatives: [] };
 
   const project = await http.project(options);
-  const epoch = await http.epoch(project);
+  const { epoch } = await http.contract(project);
   const ofProject = copies.filter((copy) => copy.project === project);
   const moved = ofProject.find((copy) => copy.epoch === epoch || sharesUrl(copy, http));
   if (moved !== undefined) return { identity: { ...moved, addresses }, relatives: [], currentId: project };

@@ -18,12 +18,13 @@ export async function waitForCurrentContract(
   http: Http,
   timers: Timers,
 ): Promise<void> {
-  const hasDocument = typeof contract === 'object';
+  // The store of a role that hides something has only a part of the page's document.
+  const hasDocument = typeof contract === 'object' && !store.status.hides;
   if (hasDocument && sameTree(contract as Tree, store.contract.document as Tree)) return;
   const timeout = hasDocument ? UPDATE_TIMEOUT_MS : CHECK_TIMEOUT_MS;
   try {
     // The changefeed may deliver several contracts, one after the other.
-    while ((await within(timeout, timers, 'the server', http.contractHash(store.project))) !== store.contract.hash)
+    while ((await within(timeout, timers, 'the server', http.contract(store.project))).hash !== store.contract.hash)
       await nextContract(store, timers);
   } catch {
     // The page starts with the stored contract. The connection has the same problem, and reports it in `status`.

@@ -5,6 +5,7 @@ import type { Identity } from '../sync/server-messages.js';
 import type { StoredPush } from '../sync/outbox.js';
 import type { DraftRecord, SnapshotFile, LogRecord } from './contents.js';
 import type { CopyIdentity } from './copy-identity.js';
+import type { SelectionRevision } from './shared-selection.js';
 
 /** Part of all names. Versions of the client with another format do not see each other. */
 export const FORMAT = 'sharelite 1';
@@ -54,6 +55,8 @@ export interface StoredEdits {
 /** The undo steps of a project, encoded by `undo/storage.ts`. */
 export interface StoredSteps {
   project: string;
+  /** `FileScope.readable` of the rows that the steps have changed. */
+  readable: string | undefined;
   text: string;
 }
 
@@ -64,6 +67,7 @@ export interface StoredProject {
   /** Messages of the server with the commits after the snapshot. */
   commits: string[];
   userIdentity?: Identity;
+  selection?: SelectionRevision;
   pushes: StoredPush[];
   /** Unanswered mutations of windows that are open. */
   others: StoredPush[];

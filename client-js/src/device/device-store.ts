@@ -65,6 +65,8 @@ export class DeviceStore {
   private work: Promise<void> = Promise.resolve();
   /** Logs of closed windows. Their contents are in this window's log. */
   private readonly combined = new Set<string>();
+  /** The other windows that were open when their logs were last read. */
+  private openWindows: string[] = [];
   private flushing: (() => void) | undefined;
   private retrying: (() => void) | undefined;
   private readonly release: (() => void)[] = [];
@@ -149,6 +151,7 @@ export class DeviceStore {
     const names = (await files.names()).filter((name) => windowOf(name) !== this.window);
     const isOpen = new Map<string, boolean>();
     for (const window of new Set(names.filter(isLog).map(windowOf))) isOpen.set(window, await this.isLocked(window));
+    this.openWindows = [...isOpen.keys()].filter((window) => isOpen.get(window));
     try {
       const logs = await Promise.all(
         names
@@ -169,8 +172,8 @@ export class DeviceStore {
   }
 
   private async stored(storage: Status['storage']): Promise<StoredProject> {
-    const { snapshot, userIdentity, pushes, others, rejected, openDrafts, commitMessages } = this.contents;
-    const steps = this.files && (await readNewest<StoredSteps>(this.files, STEPS));
+    const { snapshot, userIdentity, selection, pushes, others, rejected, openDrafts, commitMessages } = this.contents;
+    const steps = this.files && (await this.readableSteps(this.files));
     const edits = {
       storage,
       pushes: [...pushes.values()],
@@ -178,6 +181,7 @@ export class DeviceStore {
       rejected: [...rejected.values()],
       drafts: openDrafts,
       ...(userIdentity === undefined ? {} : { userIdentity }),
+      ...(selection === undefined || selection.id !== this.identity?.project ? {} : { selection }),
       ...(steps === undefined ? {} : { steps }),
     };
     // Another window may have stored the project that has the same name now.
@@ -199,10 +203,13 @@ export class DeviceStore {
     const texts = this.waiting;
     this.waiting = [];
     const records = texts.map((text) => JSON.parse(text) as LogRecord);
+    const { readable } = this.contents;
     records.forEach((record, at) => this.contents.add(record, texts[at]!));
+    if (this.contents.readable !== readable) return this.removeUnreadable();
+    // The page shows its former rows until it has loaded those of the new rights.
+    if (records.some((record) => record.type === 'draft' && record.readable !== readable)) return this.replaceLogs();
     if (this.log === undefined) {
-      if (records.some(({ type }) => type === 'push' || type === 'rejected'))
-        await this.compact().catch(() => this.makeRoom());
+      if (records.some(({ type }) => type === 'push' || type === 'rejected')) await this.replaceLogs();
       return;
     }
     try {
@@ -220,6 +227,30 @@ export class DeviceStore {
     } catch {
       await this.makeRoom();
     }
+  }
+
+  /** The user's rights have changed (SPEC B18). */
+  private async removeUnreadable(): Promise<void> {
+    if (this.files === undefined) return;
+    await this.readableSteps(this.files);
+    await this.replaceLogs();
+    // Open windows replace their logs themselves, unless they end before they learn of the change.
+    for (const window of this.openWindows)
+      void this.host.locks?.request(this.lockName(window), { mode: 'shared' }, () =>
+        this.queue(() => this.replaceLogs()),
+      );
+  }
+
+  private replaceLogs(): Promise<void> {
+    return this.compact().catch(() => this.makeRoom());
+  }
+
+  /** Deletes the undo steps if they were made with other rights. */
+  private async readableSteps(files: Files): Promise<StoredSteps | undefined> {
+    const steps = await readNewest<StoredSteps>(files, STEPS);
+    if (steps === undefined || steps.readable === this.contents.readable) return steps;
+    for (const name of await files.names()) if (kindOf(name) === STEPS) await files.remove(name);
+    return undefined;
   }
 
   private async flushAndCheck(): Promise<void> {
@@ -256,7 +287,7 @@ export class DeviceStore {
   /** All windows have the same undo steps, so the newest file replaces all others. Edits matter more if there is no room. */
   private async storeSteps(steps: StoredSteps): Promise<void> {
     const { files } = this;
-    if (files === undefined) return;
+    if (files === undefined || steps.readable !== this.contents.readable) return;
     try {
       await this.replaceFile(files, STEPS, steps);
     } catch {

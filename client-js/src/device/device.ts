@@ -7,10 +7,11 @@ import type { OpenedProject, RowSource } from '../store/row-source.js';
 import type { WindowChannel } from '../store/plugin-host.js';
 import { LiveStore } from '../store/store.js';
 import type { WholeFile } from '../store/whole-file.js';
-import type { Http, ProjectFile } from '../sync/http.js';
+import type { FileScope, Http, ProjectFile } from '../sync/http.js';
 import type { Identity } from '../sync/server-messages.js';
 import { Outbox, type Journal, type StoredPush } from '../sync/outbox.js';
 import { within } from '../sync/timeouts.js';
+import { textOf } from '../sync/text.js';
 import { subjectOf } from '../sync/token.js';
 import { waitForPatternEngine } from '../validate/patterns.js';
 import type { LogRecord } from './contents.js';
@@ -26,6 +27,7 @@ import {
 import { waitForCurrentContract } from './current-contract.js';
 import { Inbox } from './inbox.js';
 import { SharedConnection } from './shared-connection.js';
+import { isRefusedSelection, isSameSelection } from './shared-selection.js';
 import { Windows } from './windows.js';
 import type { Channel, DevicePlatform } from './device-platform.js';
 
@@ -135,11 +137,12 @@ export class Device implements RowSource, Journal {
   async openStore(options: OpenOptions, downloaded?: ProjectFile): Promise<LiveStore> {
     const { http, platform } = this;
     try {
-      const stored = await this.loadStored();
-      const opened =
-        stored ?? (await this.load(this.copy.currentId ?? (await http.project(options)), options.only, downloaded));
+      const only = this.initialSelection(options);
+      const reselected = await this.loadOtherSelection(only, options);
+      const stored = reselected ?? (await this.loadStored());
+      const opened = stored ?? (await this.loadFirst(only, options, downloaded));
       await waitForPatternEngine(opened.loaded.contract.document, platform.timers);
-      const store = this.startStore(opened);
+      const store = this.startStore(opened, stored === undefined ? opened.loaded.scope.only : only);
       if (stored !== undefined) {
         void checkProjectName(store, options, http);
         await waitForCurrentContract(store, options, http, platform.timers);
@@ -151,10 +154,48 @@ export class Device implements RowSource, Journal {
     }
   }
 
+  /** A page without `only` continues with the selection of the user's other windows and earlier pages. */
+  private initialSelection({ only }: OpenOptions): RowSelection | undefined {
+    const { selection, snapshot } = this.copy.stored;
+    // Other windows get a structured clone, which a reactive object of a framework does not allow.
+    return only === undefined ? (selection ?? snapshot?.scope)?.only : (JSON.parse(textOf(only)) as RowSelection);
+  }
+
+  /** Undefined if the copy has this selection, or must do until the server delivers it. */
+  private async loadOtherSelection(
+    only: RowSelection | undefined,
+    options: OpenOptions,
+  ): Promise<OpenedProject | undefined> {
+    const { snapshot } = this.copy.stored;
+    if (snapshot === undefined || isSameSelection(only, snapshot.scope.only)) return undefined;
+    try {
+      return await this.load(snapshot.project, only);
+    } catch (error) {
+      if (!(error instanceof StoreError) || (options.only !== undefined && isRefusedSelection(error))) throw error;
+      // The connection has the same problem, and reports it in `status`.
+      return undefined;
+    }
+  }
+
+  private async loadFirst(
+    only: RowSelection | undefined,
+    options: OpenOptions,
+    downloaded: ProjectFile | undefined,
+  ): Promise<OpenedProject> {
+    const project = this.copy.currentId ?? (await this.http.project(options));
+    try {
+      return await this.load(project, only, downloaded);
+    } catch (error) {
+      // The stored selection may name something that is hidden or removed now.
+      if (only === undefined || options.only !== undefined || !isRefusedSelection(error)) throw error;
+      return this.load(project);
+    }
+  }
+
   /** Also replaces the stored file. Rejects with StoreError if the server has answered another user. */
   async load(project: string, only?: RowSelection, downloaded?: ProjectFile): Promise<OpenedProject> {
     const file = await this.file.download(project, only, downloaded);
-    const { bytes, identity } = file;
+    const { bytes, identity, scope } = file;
     if (!this.accepts(identity))
       throw new StoreError(
         'foreign_client',
@@ -163,7 +204,9 @@ export class Device implements RowSource, Journal {
     const opened = await this.file.open(file);
     const { epoch, version } = opened.loaded.core.position;
     this.keepIdentity(identity);
-    this.copy.port.send({ type: 'snapshot', snapshot: { project, epoch, version }, bytes }, [bytes.buffer]);
+    this.copy.port.send({ type: 'snapshot', snapshot: { project, epoch, version, scope, identity }, bytes }, [
+      bytes.buffer,
+    ]);
     return opened;
   }
 
@@ -179,9 +222,10 @@ export class Device implements RowSource, Journal {
     const started = await this.file.engine();
     let loaded: LoadedProject | undefined;
     try {
-      loaded = LoadedProject.load(started, snapshot.bytes, snapshot.project);
+      loaded = LoadedProject.load(started, snapshot.bytes, snapshot.project, snapshot.scope);
       loaded.catchUp(commits);
-      return { loaded, identity: userIdentity };
+      // The rules include the selection, and the last window to connect may have had another one.
+      return { loaded, identity: userIdentity.scope === snapshot.scope.digest ? userIdentity : snapshot.identity };
     } catch (error) {
       report(error);
       loaded?.core.close();
@@ -190,30 +234,38 @@ export class Device implements RowSource, Journal {
     }
   }
 
-  private startStore(opened: OpenedProject): LiveStore {
+  private startStore(opened: OpenedProject, only: RowSelection | undefined): LiveStore {
     const { client, windows, stored } = this.copy;
     const { project } = opened.loaded;
     const outbox = new Outbox(client, project, this);
-    const channel = windows.channelFor(project, outbox.own, stored, (message) => this.copy.port.send(message));
+    const readable = (): string | undefined => store.loaded.scope.readable;
+    const channel = windows.channelFor(project, outbox.own, stored, readable, (message) =>
+      this.copy.port.send(message),
+    );
     const platform: DevicePlatform = { ...this.platform, transport: (url, listener) => shared.open(url, listener) };
-    const store = new LiveStore({ source: this, opened, http: this.http, outbox, platform, channel });
+    const store: LiveStore = new LiveStore({ source: this, opened, http: this.http, outbox, platform, channel });
     const shared = new SharedConnection(store, this.platform, (message) =>
       windows.broadcast({ type: 'connection', message }),
     );
-    this.follow(store, shared, channel);
+    this.follow(store, shared, channel, only);
     store.connection.start();
     return store;
   }
 
   /** Shows the user's stored edits, and stores those that follow. */
-  private follow(store: LiveStore, shared: SharedConnection, channel: WindowChannel): void {
+  private follow(
+    store: LiveStore,
+    shared: SharedConnection,
+    channel: WindowChannel,
+    only: RowSelection | undefined,
+  ): void {
     const { storage, pushes, others, rejected } = this.copy.stored;
     const isHere = ({ project }: StoredPush): boolean => project === store.project;
     store.setStorage(storage);
     store.restore([...pushes, ...others].filter(isHere));
     rejected.sort((one, other) => one.at - other.at);
     store.rejected.show(rejected);
-    this.copy.windows.follow(store, shared, channel, this.copy.stored, (message) => this.copy.port.send(message));
+    this.copy.windows.follow(store, shared, channel, this.copy.stored, only, (message) => this.copy.port.send(message));
     for (const { id, body } of pushes.filter((push) => !isHere(push))) {
       store.rejected.add(mutationOf(body), MOVED, idOf(id));
       this.record({ type: 'answered', id });
@@ -221,7 +273,7 @@ export class Device implements RowSource, Journal {
     for (const { id, body } of this.copy.foreign) store.rejected.add(mutationOf(body), OTHER_SERVER, idOf(id));
     this.copy.inbox.read((message) => {
       if (message.type === 'storage') store.setStorage(message.storage);
-      if (message.type === 'long') this.refresh(store.project).catch(report);
+      if (message.type === 'long') this.refresh(store).catch(report);
     });
     let isPersistenceRequested = false;
     let denied: typeof store.status.error;
@@ -237,15 +289,17 @@ export class Device implements RowSource, Journal {
   }
 
   /** Stores a newer file, which makes the log of commits unnecessary. */
-  private async refresh(project: string): Promise<void> {
-    (await this.load(project)).loaded.core.close();
+  private async refresh({ project, status }: LiveStore): Promise<void> {
+    (await this.load(project, status.only)).loaded.core.close();
   }
 
   keepIdentity(identity: Identity): void {
     this.record({ type: 'user', userIdentity: identity });
   }
 
-  keepCommits(text: string): void {
+  keepCommits(message: string, { digest }: FileScope): void {
+    // Not parsed again, because the message may be large, and have integers that JavaScript would round.
+    const text = digest === undefined ? message : message.replace('{', () => `{"scope":${JSON.stringify(digest)},`);
     this.copy.port.send({ type: 'record', text });
   }
 

@@ -2,7 +2,7 @@
  * Keeps all windows in step in which one user has opened a project. They tell each other directly what the user does,
  * so it also works offline, and a window that is frozen or killed does not hold up the others.
  */
-import type { MutationId } from '../api.js';
+import type { MutationId, RowSelection } from '../api.js';
 import { Callbacks } from '../callbacks.js';
 import type { Clients } from '../core/core-types.js';
 import type { WindowChannel } from '../store/plugin-host.js';
@@ -14,6 +14,7 @@ import { ASK, DRAFTS, followDrafts } from '../drafts/window-drafts.js';
 import { recordMessage, type StoredProject, type ToDeviceWorker } from './device-messages.js';
 import { Inbox } from './inbox.js';
 import type { ConnectionMessage, SharedConnection } from './shared-connection.js';
+import { SharedSelection, type SelectionRevision } from './shared-selection.js';
 import { WindowLocks } from './window-locks.js';
 import type { Channel, DevicePlatform } from './device-platform.js';
 
@@ -26,6 +27,7 @@ export type WindowMessage = { project?: string; client?: string } & (
   /** The mutation was rejected or changed nothing. */
   | { type: 'answered'; id: MutationId; version: number }
   | RejectedRecord
+  | { type: 'selection'; selection: SelectionRevision }
   /** The user has deleted the copy on the device. */
   | { type: 'delete copy' }
   | { type: 'connection'; message: ConnectionMessage }
@@ -59,23 +61,35 @@ export class Windows {
     this.channel.postMessage({ ...message, ...this.sender });
   }
 
-  /** The channel for the parts of a store. `keep` sends a message to the worker that stores the project. */
-  channelFor(project: string, clients: Clients, { steps }: StoredProject, keep: Keep): WindowChannel {
+  /**
+   * The channel for the parts of a store. `readable` returns `FileScope.readable` of its rows. `keep` sends a message to
+   * the worker that stores the project.
+   */
+  channelFor(
+    project: string,
+    clients: Clients,
+    { steps }: StoredProject,
+    readable: () => string | undefined,
+    keep: Keep,
+  ): WindowChannel {
     return {
       clients,
       broadcast: (topic, data) => this.broadcast({ type: 'topic', topic, data }),
       listen: (topic, callback) => this.topics.add((name, data) => void (name === topic && callback(data))),
-      steps: steps?.project === project ? steps.text : undefined,
-      keepSteps: (text) => keep({ type: 'steps', steps: { project, text } }),
+      get steps() {
+        return steps?.project === project && steps.readable === readable() ? steps.text : undefined;
+      },
+      keepSteps: (text) => keep({ type: 'steps', steps: { project, readable: readable(), text } }),
     };
   }
 
-  /** Keeps the store in step with those of the other windows, with which it shares `connection`. */
+  /** Keeps the store in step with those of the other windows, with which it shares `connection`. `only`: the selection that the page wants. */
   follow(
     store: LiveStore,
     connection: SharedConnection,
     channel: WindowChannel,
-    { drafts }: StoredProject,
+    { drafts, selection: storedSelection }: StoredProject,
+    only: RowSelection | undefined,
     keep: Keep,
   ): void {
     const { project, outbox } = store;
@@ -86,8 +100,14 @@ export class Windows {
       store,
       channel,
       drafts.filter((stored) => stored.project === project).map(({ draft }) => draft as DraftMessage),
-      (draft) => record({ type: 'draft', project, draft }),
+      (draft) => record({ type: 'draft', project, draft, readable: store.loaded.scope.readable }),
     );
+    const selection = new SharedSelection(
+      store,
+      (selection) => record({ type: 'selection', selection }),
+      (selection) => this.broadcast({ type: 'selection', selection }),
+    );
+    selection.start(storedSelection, only);
     this.inbox.read((message) => {
       // Another project may have got the name by which this one was opened.
       if ((message.project ?? project) !== project) return;
@@ -108,6 +128,9 @@ export class Windows {
         case 'answered':
           store.answeredElsewhere(message.id, message.version);
           break;
+        case 'selection':
+          selection.receive(message.selection);
+          break;
         case 'delete copy':
           keep(message);
           break;
@@ -115,6 +138,7 @@ export class Windows {
           this.topics.emit(message.topic, message.data);
           if (message.data !== ASK) break;
           connection.windowOpened();
+          selection.windowOpened();
           this.broadcast({ type: 'pushes', pushes: outbox.stored });
           for (const edit of store.rejected.list) this.broadcast({ type: 'rejected', edit });
           break;

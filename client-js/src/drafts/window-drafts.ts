@@ -4,11 +4,13 @@
  * on the device, for later pages.
  */
 import type { Draft } from '../api.js';
+import { decodeKey, withoutOldValues, type WireChange } from '../capture/wire.js';
 import { guarded } from '../reactive/reactive.js';
 import { LocalDraft, type DraftMessage, type StoredDraft } from './draft.js';
 import type { Drafts } from './drafts.js';
 import { Throttle } from '../store/throttle.js';
 import { closing, isNewer, type SharedRevision } from '../sync/revision.js';
+import type { LoadedProject } from '../store/loaded.js';
 import type { WindowChannel } from '../store/plugin-host.js';
 import type { LiveStore } from '../store/store.js';
 import { on } from '../sync/platform.js';
@@ -31,13 +33,37 @@ export function followDrafts(
   record: (draft: StoredDraft) => void,
 ): void {
   const { localDrafts: drafts, timers } = store;
-  const own = new WindowDrafts(drafts, timers, channel, store.status.client, record);
+  const own = new WindowDrafts(drafts, timers, channel, store.status.client, (draft) =>
+    record(withHeldValues(draft, store.loaded)),
+  );
   own.restore(stored);
   const stop = on('visibilitychange')(() => own.flush());
   drafts.leaving.add(() => {
     own.flush();
     stop();
   });
+}
+
+/**
+ * A draft remembers the values below it, also if the user may no longer read them (SPEC B18). With a role that hides
+ * something, only those of the store's present rows and columns are stored.
+ */
+function withHeldValues(draft: StoredDraft, { core, scope }: LoadedProject): StoredDraft {
+  if (scope.readable === undefined || draft.changes === undefined) return draft;
+  const changes = draft.changes.map((change): WireChange => {
+    const [op, name, key, now = null, old] = change;
+    const table = core.tables.get(name);
+    if (op !== 'u' || table?.key.length !== key.length || !core.row(name, decodeKey(key)))
+      return withoutOldValues(change);
+    return [
+      op,
+      name,
+      key,
+      now,
+      Object.fromEntries(Object.entries(old ?? {}).filter(([column]) => table.types.has(column))),
+    ];
+  });
+  return { ...draft, changes };
 }
 
 class WindowDrafts {

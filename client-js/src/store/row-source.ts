@@ -1,6 +1,7 @@
 /** Where the rows of a store come from. The changefeed then keeps them up to date. */
 import type { RowSelection } from '../api.js';
 import type { Clients, ServerCommit } from '../core/core-types.js';
+import type { FileScope } from '../sync/http.js';
 import type { Identity } from '../sync/server-messages.js';
 import type { LoadedProject } from './loaded.js';
 
@@ -30,5 +31,5 @@ export interface RowSource {
   /** Called after connecting, and whenever the user's rights change. */
   keepIdentity?(identity: Identity): void;
   /** Called with each message of the server whose commits the store has applied. */
-  keepCommits?(text: string): void;
+  keepCommits?(text: string, scope: FileScope): void;
 }

@@ -373,7 +373,7 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
     this.rebased(rebased, commits.length > 0 ? aboutBatch(commits, own) : () => ({ origin: 'rebase' }));
     this.runDue();
     this.onStatus.emit(this.status);
-    this.source.keepCommits?.(text);
+    this.source.keepCommits?.(text, this.loaded.scope);
     this.reloading.trusted();
   }
 

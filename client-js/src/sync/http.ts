@@ -32,6 +32,9 @@ export interface FileScope {
   only?: RowSelection | undefined;
   /** The header `Sharelite-Loaded`, which `hello` repeats. Missing if the file is the whole project. */
   signature?: string | undefined;
+  /** `Status.scope` and `Status.readable` at the time of the download. The status may be ahead of the rows. */
+  digest?: string | undefined;
+  readable?: string | undefined;
 }
 
 /** A project's database, and the user who has downloaded it. */
@@ -69,17 +72,8 @@ export class Http {
     return this.create(name, contract);
   }
 
-  /** The identity of a project's log. */
-  async epoch(project: string): Promise<string> {
-    return (await this.json<{ epoch: string }>('GET', `/projects/${encodeURIComponent(project)}/snapshot`)).epoch;
-  }
-
-  async contractHash(project: string): Promise<string> {
-    return (await this.json<{ contract: string }>('GET', `/projects/${encodeURIComponent(project)}/tables`)).contract;
-  }
-
-  /** The hash of the project's contract, and the changes that led to it. */
-  contract(project: string): Promise<Pick<Contract, 'hash' | 'changes'>> {
+  /** The hash of the project's contract, the changes that led to it, and the identity of the project's log. */
+  contract(project: string): Promise<Pick<Contract, 'hash' | 'changes'> & { epoch: string }> {
     return this.json('GET', `/projects/${encodeURIComponent(project)}/contract`);
   }
 
@@ -94,8 +88,10 @@ export class Http {
       async (response) => {
         const rights = JSON.parse(response.headers.get('sharelite-rights') ?? '{}') as Json;
         const bytes = await readFile(response, only !== undefined);
-        const scope = defined({ only, signature: response.headers.get('sharelite-loaded') ?? undefined });
-        return { project, bytes, identity: readIdentity(rights), scope };
+        const identity = readIdentity(rights);
+        const signature = response.headers.get('sharelite-loaded') ?? undefined;
+        const scope = defined({ only, signature, digest: identity.scope, readable: identity.readable });
+        return { project, bytes, identity, scope };
       },
     );
   }

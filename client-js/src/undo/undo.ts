@@ -74,6 +74,8 @@ class UndoHistory implements UndoManager {
   private isStored = true;
   /** The loaded project when the steps were last compared with its selection. */
   private checked: PluginHost['loaded'];
+  /** `FileScope.readable` of the rows that the steps have changed. */
+  private readable: string | undefined;
 
   constructor(
     private readonly store: Store,
@@ -82,6 +84,7 @@ class UndoHistory implements UndoManager {
   ) {
     const { channel, timers } = host;
     this.checked = host.loaded;
+    this.readable = host.loaded.scope.readable;
     if (channel?.steps) this.replace(channel.steps);
     this.persistThrottle = new Throttle(timers, PERSIST_INTERVAL_MS, () => this.persist());
     this.cleanup = [
@@ -92,7 +95,11 @@ class UndoHistory implements UndoManager {
       store.on('contract', () => this.schedulePersist()),
       ...(channel
         ? [
-            channel.listen(TOPIC, (message) => this.receive(message as UndoMessage)),
+            channel.listen(TOPIC, (data) => {
+              const { readable, ...message } = data as UndoMessage & { readable: string | undefined };
+              if (readable === this.readable) this.receive(message);
+            }),
+            store.on('status', () => this.followRights()),
             on('visibilitychange')(() => this.persistThrottle.now()),
           ]
         : []),
@@ -319,7 +326,19 @@ class UndoHistory implements UndoManager {
   }
 
   private broadcast(message: UndoMessage): void {
-    this.host.channel?.broadcast(TOPIC, message);
+    this.host.channel?.broadcast(TOPIC, { ...message, readable: this.readable });
+  }
+
+  /** Steps have old values, which must not stay on the device if the user may no longer read them (SPEC B18). */
+  private followRights(): void {
+    const { readable } = this.host.loaded.scope;
+    if (readable === this.readable) return;
+    this.readable = readable;
+    this.undos = [];
+    this.redos = [];
+    // Another window may have had the new rights sooner.
+    this.broadcast({ type: 'ask' });
+    this.notify();
   }
 
   private broadcastSteps(): void {

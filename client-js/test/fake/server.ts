@@ -7,6 +7,7 @@ import { decodeChange } from '../../src/capture/wire.js';
 import { sameCell } from '../../src/capture/capture.js';
 import { Core } from '../../src/core/core.js';
 import { readRow } from '../../src/core/core-rows.js';
+import { readContractChanges } from '../../src/core/position.js';
 import type { Change, ServerCommit, Key, MutationId, Operation, Row } from '../../src/core/core-types.js';
 import type { Db, Engine } from '../../src/engine/types.js';
 import type { Platform } from '../../src/sync/platform.js';
@@ -309,9 +310,10 @@ export class FakeServer {
     if (!this.reachable) throw new TypeError('fetch failed');
     if (path === `/v1/projects/${this.project}/db`)
       return new Response(this.core.exportConfirmed().slice().buffer, { headers: this.rights });
-    if (path === `/v1/projects/${this.project}/snapshot`) return Response.json({ epoch: this.epoch });
-    if (path === `/v1/projects/${this.project}/tables`)
-      return Response.json({ contract: this.db.get('SELECT contract_hash FROM _sharelite WHERE id=2')![0] });
+    if (path === `/v1/projects/${this.project}/contract`) {
+      const [hash] = this.db.get('SELECT contract_hash FROM _sharelite WHERE id=2')!;
+      return Response.json({ hash, epoch: this.epoch, changes: readContractChanges(this.db) });
+    }
     if (path === '/v1/me') return new Response(this.rights['sharelite-rights']);
     if (path === '/v1/workspaces/default/projects' && init.method === 'GET')
       return Response.json({
