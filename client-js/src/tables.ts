@@ -15,7 +15,7 @@ export { numberOf } from './bindings/entry.js';
 export { quoted } from './capture/quote-sql.js';
 export { decodeValue, encodeValue, keyText } from './capture/wire.js';
 export { Real } from './engine/types.js';
-export { NDJSON, readSqlLines } from './partial/sql-lines.js';
+export { NDJSON, readSqlLines } from './on-demand/sql-lines.js';
 
-export { openDatabaseFile, type DatabaseFile } from './partial/database-file.js';
-export { openPartialStore, type PartialStore } from './partial/partial-store.js';
+export { openDatabaseFile, type DatabaseFile } from './on-demand/database-file.js';
+export { openOnDemandStore, type OnDemandStore } from './on-demand/on-demand-store.js';

@@ -1,7 +1,7 @@
 import { useRef, useState, type KeyboardEvent } from 'react';
 import type { Tree, Value } from 'sharelite';
 import type { ErrorLike } from 'sharelite/zh';
-import type { Leaf, PartialStore, Table } from 'sharelite/tables';
+import type { Leaf, OnDemandStore, Table } from 'sharelite/tables';
 import { fieldError, t } from '../app/text';
 import { useProject } from '../project/context';
 import { attempt, notify, notifyError } from '../ui/messages';
@@ -16,11 +16,11 @@ interface Props {
   leaf: Leaf;
   row: Row;
   value: Tree | undefined;
-  partial: PartialStore | undefined;
+  onDemand: OnDemandStore | undefined;
   at: number | undefined;
 }
 
-export function Cell({ table, leaf, row, value, partial, at }: Props) {
+export function Cell({ table, leaf, row, value, onDemand, at }: Props) {
   const { project, schema, isEditor } = useProject();
   const reference = useReference(table, leaf);
   const cell = useRef<HTMLTableCellElement>(null);
@@ -30,15 +30,15 @@ export function Cell({ table, leaf, row, value, partial, at }: Props) {
   const isKey = table.key.includes(leaf.column);
   const hasBytes = isBinary(leaf, value);
   const canEdit =
-    partial !== undefined &&
+    onDemand !== undefined &&
     leaf.schema.readOnly !== true &&
-    (isKey ? isEditor && !hasBytes : partial.store.canWrite(propertyPath(row.path, leaf)));
+    (isKey ? isEditor && !hasBytes : onDemand.store.canWrite(propertyPath(row.path, leaf)));
   const isCheckbox = canEdit && isBoolean(leaf) && !isKey;
   const canType = canEdit && !isCheckbox && !hasBytes;
 
   const write = async (next: Tree) => {
-    if (!partial) throw new Error(t('The contract is changing. Try again.'));
-    if (!isKey) return setProperty(partial, table, row.key, leaf, next);
+    if (!onDemand) throw new Error(t('The contract is changing. Try again.'));
+    if (!isKey) return setProperty(onDemand, table, row.key, leaf, next);
     await changeKey(project.id, schema, table, row.key, leaf.column, next as Value);
     notify(t('Changed the key and all references to it. To undo this, enter the old key.'));
   };

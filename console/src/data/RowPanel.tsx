@@ -4,7 +4,7 @@ import { StoreError, type Key, type Tree, type ValidationError } from 'sharelite
 import type { Field as BoundField } from 'sharelite/forms';
 import { useField } from 'sharelite/forms/react';
 import { DraftProvider, StoreProvider, useDraft, useRow } from 'sharelite/react';
-import { listPath, pointerOf, quoted, type Branch, type Leaf, type PartialStore, type Table } from 'sharelite/tables';
+import { listPath, pointerOf, quoted, type Branch, type Leaf, type OnDemandStore, type Table } from 'sharelite/tables';
 import { runSql } from '../app/api';
 import { fieldError, t, userLabel } from '../app/text';
 import { RowHistory } from '../history/changes';
@@ -27,22 +27,22 @@ interface RowProps {
 export function RowPanel({
   table,
   row,
-  partial,
+  onDemand,
   at,
   onClose,
-}: RowProps & { partial: PartialStore | undefined; at: number | undefined; onClose: () => void }) {
+}: RowProps & { onDemand: OnDemandStore | undefined; at: number | undefined; onClose: () => void }) {
   const [tab, setTab] = useState<'Properties' | 'History'>('Properties');
   // biome-ignore lint/correctness/useExhaustiveDependencies: `row.id` is the key as text, which survives a refetch.
   const keys = useMemo(() => [row.key], [row.id]);
-  const loadError = useLoadedRows(partial, table, keys);
+  const loadError = useLoadedRows(onDemand, table, keys);
   // The form keeps its draft while the store loads the row again.
-  const [editor, setEditor] = useState<PartialStore>();
+  const [editor, setEditor] = useState<OnDemandStore>();
   if (
     !editor &&
-    partial?.has(table.name, row.key) &&
-    table.root.leaves.some((leaf) => partial.store.canWrite(propertyPath(row.path, leaf)))
+    onDemand?.has(table.name, row.key) &&
+    table.root.leaves.some((leaf) => onDemand.store.canWrite(propertyPath(row.path, leaf)))
   )
-    setEditor(partial);
+    setEditor(onDemand);
   const links = <Backlinks table={table} row={row} at={at} onFollow={onClose} />;
   return (
     <Dialog
@@ -55,7 +55,7 @@ export function RowPanel({
       <div className="tab" hidden={tab !== 'Properties'}>
         {editor ? (
           <StoreProvider store={editor.store}>
-            <EditForm table={table} row={row} partial={editor}>
+            <EditForm table={table} row={row} onDemand={editor}>
               {links}
             </EditForm>
           </StoreProvider>
@@ -79,14 +79,14 @@ export function RowPanel({
   );
 }
 
-function EditForm({ table, row, partial, children }: RowProps & { partial: PartialStore; children: ReactNode }) {
+function EditForm({ table, row, onDemand, children }: RowProps & { onDemand: OnDemandStore; children: ReactNode }) {
   const { draft, begin, save } = useDraft(row.path);
-  const isDeleted = useRow(row.path) === undefined && partial.has(table.name, row.key);
+  const isDeleted = useRow(row.path) === undefined && onDemand.has(table.name, row.key);
   const [fields] = useState(new Set<BoundField<Tree>>());
   useLayoutEffect(() => void begin(), [begin]);
   const submit = async () => {
     // Inputs may still wait for the rows that they refer to.
-    await partial.loadRows(table.name, [row.key]);
+    await onDemand.loadRows(table.name, [row.key]);
     const [error] = [...fields].flatMap((field) => field.get().errors);
     if (error) throw new StoreError(error.code ?? 'invalid', error.message, [error]);
     save({ missing: 'reject' });
@@ -100,7 +100,7 @@ function EditForm({ table, row, partial, children }: RowProps & { partial: Parti
         <Fields
           table={table}
           branch={table.root}
-          render={(leaf) => <DraftField table={table} leaf={leaf} row={row} partial={partial} fields={fields} />}
+          render={(leaf) => <DraftField table={table} leaf={leaf} row={row} onDemand={onDemand} fields={fields} />}
         />
       </DraftProvider>
       {children}
@@ -120,9 +120,9 @@ function DraftField({
   table,
   leaf,
   row,
-  partial,
+  onDemand,
   fields,
-}: RowProps & { leaf: Leaf; partial: PartialStore; fields: Set<BoundField<Tree>> }) {
+}: RowProps & { leaf: Leaf; onDemand: OnDemandStore; fields: Set<BoundField<Tree>> }) {
   const [{ value, errors, conflict, drafted, readOnly }, field] = useField<Tree>(propertyPath(row.path, leaf));
   /** `isWaiting`: for the rows that decide whether the text is valid. */
   const [typed, setTyped] = useState<{ text: string; error?: string; isWaiting?: boolean }>();
@@ -144,7 +144,7 @@ function DraftField({
         return setTyped({ text, error: (failure as Error).message });
       }
       setTyped({ text, isWaiting: true });
-      await partial.prepare([updateOf(table, row.key, leaf, next)]).finally(() => {
+      await onDemand.prepare([updateOf(table, row.key, leaf, next)]).finally(() => {
         if (latest.current !== text) return;
         set(next);
         setTyped({ text });
@@ -196,16 +196,16 @@ function DraftField({
 export function NewRowPanel({
   table,
   parent,
-  partial,
+  onDemand,
   onClose,
 }: {
   table: Table;
   parent: Key;
-  partial: PartialStore;
+  onDemand: OnDemandStore;
   onClose: () => void;
 }) {
   const { project, schema } = useProject();
-  const { store } = partial;
+  const { store } = onDemand;
   const isReference = schema.info.get(table.name)!.references.some(({ columns }) => columns.includes(table.own[0]!));
   const generated =
     table.own.length === 1 && !isReference
@@ -246,7 +246,7 @@ export function NewRowPanel({
         }),
       );
     const tree = treeOf(table.root);
-    await partial.prepare(insertsOf(table, parent, tree));
+    await onDemand.prepare(insertsOf(table, parent, tree));
     store.transact((transaction) => void transaction.insert(listPath(table, parent), tree));
   };
   const submit = async () => {

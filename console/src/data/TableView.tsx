@@ -34,8 +34,8 @@ function isLarge(table: Table, { cells }: Row): boolean {
 /** One page of a table or nested list, with its toolbar. */
 export function TableView({ table, parent, view, onChange, children }: Props) {
   const { project, schema } = useProject();
-  const partial = useEditableStore(schema, table, view.at);
-  const store = partial?.store;
+  const onDemand = useEditableStore(schema, table, view.at);
+  const store = onDemand?.store;
   const {
     rows: { data, error, isPlaceholderData },
     count,
@@ -44,7 +44,7 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
     () => (data?.rows ?? []).filter((row) => !isLarge(table, row)).map(({ key }) => key),
     [data, table],
   );
-  const loadError = useLoadedRows(partial, table, keys);
+  const loadError = useLoadedRows(onDemand, table, keys);
   const [chosenColumns, setChosenColumns] = useState<string[]>();
   const [selection, setSelection] = useState<string[]>([]);
   const [expanded, setExpanded] = useState<string[]>([]);
@@ -58,7 +58,7 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
       .filter((column) => column !== table.order)
       .slice(0, DEFAULT_COLUMNS);
   const visibleLeaves = leaves.filter(({ column }) => columns.includes(column));
-  const storeFor = (key: Key) => (hasPath(table, key) ? partial : undefined);
+  const storeFor = (key: Key) => (hasPath(table, key) ? onDemand : undefined);
   // The store also has the edits that the server has not confirmed yet.
   const isCurrent = store && data && (store.status.version >= data.version || store.status.pending > 0);
   const rows = (data?.rows ?? []).flatMap((row) => {
@@ -72,9 +72,9 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
         : tree && isCurrent
           ? valueAt(tree, leaf.column)
           : cellValue(leaf, row.cells.get(leaf.column));
-    return [{ ...row, read, partial: tree || isLarge(table, row) ? local : undefined }];
+    return [{ ...row, read, onDemand: tree || isLarge(table, row) ? local : undefined }];
   });
-  const deletable = table.singleton ? [] : rows.filter((row) => row.partial?.store.canWrite(row.path));
+  const deletable = table.singleton ? [] : rows.filter((row) => row.onDemand?.store.canWrite(row.path));
   const selected = deletable.filter(({ id }) => selection.includes(id));
   /** Set if the rows of all lists of a nested table are shown together. */
   const parentTable = parent.length === 0 ? table.parent : undefined;
@@ -83,7 +83,7 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
   const deleteSelected = () =>
     attempt(async () => {
       await deleteRows(
-        partial!,
+        onDemand!,
         table,
         selected.map(({ key }) => key),
       );
@@ -233,7 +233,7 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
                         leaf={leaf}
                         row={row}
                         value={row.read(leaf)}
-                        partial={row.partial}
+                        onDemand={row.onDemand}
                         at={view.at}
                       />
                     ))}
@@ -271,12 +271,14 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
         )}
       </footer>
       {panel === 'new'
-        ? partial && <NewRowPanel table={table} parent={parent} partial={partial} onClose={() => setPanel(undefined)} />
+        ? onDemand && (
+            <NewRowPanel table={table} parent={parent} onDemand={onDemand} onClose={() => setPanel(undefined)} />
+          )
         : panel && (
             <RowPanel
               table={table}
               row={rows.find(({ id }) => id === panel.id) ?? panel}
-              partial={storeFor(panel.key)}
+              onDemand={storeFor(panel.key)}
               at={view.at}
               onClose={() => setPanel(undefined)}
             />

@@ -2,7 +2,7 @@
 import { useEffect, useReducer, useState, useSyncExternalStore } from 'react';
 import type { Key, Tree, Value } from 'sharelite';
 import type { Operation } from 'sharelite/plugin';
-import { quoted, rowPath, valueAt, type Leaf, type PartialStore, type Table } from 'sharelite/tables';
+import { quoted, rowPath, valueAt, type Leaf, type OnDemandStore, type Table } from 'sharelite/tables';
 import { runSql, type Statement } from '../app/api';
 import { t } from '../app/text';
 import { useProject, type Schema } from '../project/context';
@@ -12,8 +12,8 @@ import { propertyPath } from './values';
  * The store, if it has the version and the contract that are shown. Renders again when the user's rights or rows of the
  * table change in it.
  */
-export function useEditableStore(schema: Schema, table: Table, at?: number): PartialStore | undefined {
-  const { partial: opened } = useProject();
+export function useEditableStore(schema: Schema, table: Table, at?: number): OnDemandStore | undefined {
+  const { onDemand: opened } = useProject();
   const state = () =>
     opened &&
     JSON.stringify([
@@ -23,34 +23,34 @@ export function useEditableStore(schema: Schema, table: Table, at?: number): Par
       opened.store.status.rules,
     ]);
   useSyncExternalStore((onChange) => opened?.store.on('status', onChange) ?? (() => undefined), state);
-  const partial = !at && opened?.store.contract.hash === schema.hash && opened.store.canWrite() ? opened : undefined;
+  const onDemand = !at && opened?.store.contract.hash === schema.hash && opened.store.canWrite() ? opened : undefined;
   const [, render] = useReducer((count: number) => count + 1, 0);
   let top = table;
   while (top.parent) top = top.parent;
   useEffect(
     () =>
       top.singleton
-        ? partial?.store.subscribe(top.name, render, { when: 'frame' })
-        : partial?.store.subscribe({ rows: top.name }, render, { when: 'frame' }),
-    [partial, top],
+        ? onDemand?.store.subscribe(top.name, render, { when: 'frame' })
+        : onDemand?.store.subscribe({ rows: top.name }, render, { when: 'frame' }),
+    [onDemand, top],
   );
-  return partial;
+  return onDemand;
 }
 
 /** Loads rows into the store whenever `keys` is another array, and renders again. Returns the error, if there is one. */
-export function useLoadedRows(partial: PartialStore | undefined, table: Table, keys: Key[]): Error | undefined {
+export function useLoadedRows(onDemand: OnDemandStore | undefined, table: Table, keys: Key[]): Error | undefined {
   const [result, setResult] = useState<{ error?: Error }>({});
   // biome-ignore lint/correctness/useExhaustiveDependencies: a new generation has dropped the loaded rows.
   useEffect(() => {
     let isCurrent = true;
-    partial?.loadRows(table.name, keys).then(
+    onDemand?.loadRows(table.name, keys).then(
       () => isCurrent && setResult({}),
       (error: Error) => isCurrent && setResult({ error }),
     );
     return () => {
       isCurrent = false;
     };
-  }, [partial, partial?.generation, table, keys]);
+  }, [onDemand, onDemand?.generation, table, keys]);
   return result.error;
 }
 
@@ -84,19 +84,19 @@ export function insertsOf(table: Table, parent: Key, tree: Tree): Operation[] {
 }
 
 export async function setProperty(
-  partial: PartialStore,
+  onDemand: OnDemandStore,
   table: Table,
   key: Key,
   leaf: Leaf,
   value: Tree,
 ): Promise<void> {
-  await partial.prepare([updateOf(table, key, leaf, value)]);
-  partial.store.set(propertyPath(rowPath(table, key), leaf), value);
+  await onDemand.prepare([updateOf(table, key, leaf, value)]);
+  onDemand.store.set(propertyPath(rowPath(table, key), leaf), value);
 }
 
-export async function deleteRows(partial: PartialStore, table: Table, keys: Key[]): Promise<void> {
-  await partial.prepare(keys.map((key) => ['d', table.name, key]));
-  partial.store.transact((transaction) => keys.forEach((key) => transaction.delete(rowPath(table, key))));
+export async function deleteRows(onDemand: OnDemandStore, table: Table, keys: Key[]): Promise<void> {
+  await onDemand.prepare(keys.map((key) => ['d', table.name, key]));
+  onDemand.store.transact((transaction) => keys.forEach((key) => transaction.delete(rowPath(table, key))));
 }
 
 /**

@@ -225,20 +225,20 @@ function RestoreRow({
   rowKey: Key;
   version: number;
 }) {
-  const partial = useEditableStore(schema, table);
+  const onDemand = useEditableStore(schema, table);
   // The rules of a role can depend on the values of the row.
-  const hasRules = partial?.store.status.rules !== undefined;
+  const hasRules = onDemand?.store.status.rules !== undefined;
   const loadError = useLoadedRows(
-    hasRules ? partial : undefined,
+    hasRules ? onDemand : undefined,
     table,
     useMemo(() => [rowKey], [rowKey]),
   );
   const { mutate, isPending, error } = useMutation({
-    mutationFn: () => restoreRow(partial!, schema, table, rowKey, version),
+    mutationFn: () => restoreRow(onDemand!, schema, table, rowKey, version),
     onSuccess: () => notify(t('Row restored. You can undo this.')),
   });
   return (
-    partial?.store.canWrite(rowPath(table, rowKey)) && (
+    onDemand?.store.canWrite(rowPath(table, rowKey)) && (
       <>
         <button aria-busy={isPending} onClick={() => isPending || mutate()}>
           {t('Restore row to v{version}', { version: String(version) })}

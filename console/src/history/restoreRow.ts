@@ -1,6 +1,6 @@
 import type { Key, Tree, Value } from 'sharelite';
 import type { Operation } from 'sharelite/plugin';
-import { renamed, rowPath, tableSince, type Branch, type PartialStore, type Table } from 'sharelite/tables';
+import { renamed, rowPath, tableSince, type Branch, type OnDemandStore, type Table } from 'sharelite/tables';
 import { queries, runSql } from '../app/api';
 import { t } from '../app/text';
 import { insertsOf } from '../data/editing';
@@ -11,13 +11,13 @@ type Cells = Map<string, Value>;
 
 /** Gives a row and its nested lists the values that they had at a version, with an edit that can be undone. */
 export async function restoreRow(
-  partial: PartialStore,
+  onDemand: OnDemandStore,
   schema: Schema,
   table: Table,
   key: Key,
   version: number,
 ): Promise<void> {
-  const { project } = partial.store;
+  const { project } = onDemand.store;
   const past = await queries.fetchQuery(schemaQuery(project, version));
   const withDescendants = (parent: Table): Table[] => [
     parent,
@@ -78,6 +78,6 @@ export async function restoreRow(
     ['i', string, Key, Record<string, Value>],
     ...Operation[],
   ];
-  await partial.prepare([['s', table.name, key, values], ...items], true);
-  partial.store.set(rowPath(table, key), tree);
+  await onDemand.prepare([['s', table.name, key, values], ...items], true);
+  onDemand.store.set(rowPath(table, key), tree);
 }

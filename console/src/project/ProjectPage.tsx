@@ -1,7 +1,7 @@
 import { useEffect, useMemo } from 'react';
 import { createHistory } from 'sharelite';
 import { RejectedEditList, StoreProvider, SyncStatus, useStatus, useUndo } from 'sharelite/react';
-import type { PartialStore } from 'sharelite/tables';
+import type { OnDemandStore } from 'sharelite/tables';
 import { clientOptions, titleOf, usePolled, type ProjectInfo } from '../app/api';
 import { href, route } from '../app/route';
 import { PageError } from '../app/SignIn';
@@ -17,7 +17,7 @@ import { Icon, IconButton } from '../ui/Icon';
 import { attempt, Empty, ErrorBoundary, ErrorMessage, Loading, notify } from '../ui/messages';
 import { Breadcrumb } from '../workspaces/WorkspaceList';
 import { DEFAULT_WORKSPACE } from '../workspaces/workspaces';
-import { ProjectContext, useLiveQueries, usePartialStore, useSchema } from './context';
+import { ProjectContext, useLiveQueries, useOnDemandStore, useSchema } from './context';
 import { isPartlyHidden, roleLabel } from './roles';
 import { LeaveProject, SettingsPage } from './SettingsPage';
 import { ShareButton } from './ShareButton';
@@ -74,8 +74,8 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
     id,
     section.name === 'data' ? Number(query.at) || undefined : undefined,
   );
-  const { partial, error: storeError } = usePartialStore(id, size !== null);
-  const store = partial?.store;
+  const { onDemand, error: storeError } = useOnDemandStore(id, size !== null);
+  const store = onDemand?.store;
   const history = useMemo(() => createHistory(clientOptions(id)), [id]);
   // Queries that failed while the server was away run again when it is back.
   useLiveQueries(id, error ? null : project.version, store);
@@ -124,10 +124,10 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
           </span>
           <div className="row tools">
             <Avatars project={project} />
-            {partial && (
-              <StoreProvider store={partial.store}>
+            {onDemand && (
+              <StoreProvider store={onDemand.store}>
                 <SyncStatus className="sync soft" language={clientLanguage} />
-                <UndoButtons partial={partial} />
+                <UndoButtons onDemand={onDemand} />
               </StoreProvider>
             )}
             {project.role === 'owner' && <ShareButton project={id} />}
@@ -142,7 +142,7 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
         {!section.Page ? (
           <SettingsPage project={project} />
         ) : schema ? (
-          <ProjectContext value={{ project, schema, history, partial, isEditor }}>
+          <ProjectContext value={{ project, schema, history, onDemand, isEditor }}>
             <ErrorBoundary key={`${section.name} ${query.table}`}>
               <section.Page />
             </ErrorBoundary>
@@ -155,14 +155,14 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
   );
 }
 
-function UndoButtons({ partial }: { partial: PartialStore }) {
+function UndoButtons({ onDemand }: { onDemand: OnDemandStore }) {
   const isOnline = useStatus().connection === 'online';
-  const canWrite = partial.store.canWrite();
+  const canWrite = onDemand.store.canWrite();
   const { canUndo, canRedo, manager } = useUndo();
   const run = (step: 'undo' | 'redo') =>
     isOnline &&
     attempt(async () => {
-      await partial.prepareUndo();
+      await onDemand.prepareUndo();
       reportSkipped(manager[step]().skipped);
     });
   useEffect(() => manager.subscribe(reportSkipped), [manager]);

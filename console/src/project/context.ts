@@ -5,7 +5,7 @@
 import { queryOptions, useQuery } from '@tanstack/react-query';
 import { createContext, useContext, useEffect, useMemo, useRef, useState } from 'react';
 import type { History, Store } from 'sharelite';
-import { openPartialStore, readContract, type Contract, type PartialStore } from 'sharelite/tables';
+import { openOnDemandStore, readContract, type Contract, type OnDemandStore } from 'sharelite/tables';
 import { clientOptions, json, queries, type ProjectInfo } from '../app/api';
 import { notifyError } from '../ui/messages';
 
@@ -29,7 +29,7 @@ interface OpenProject {
   schema: Schema;
   history: History;
   /** Undefined while it opens. */
-  partial: PartialStore | undefined;
+  onDemand: OnDemandStore | undefined;
   /** Whether the user may change all of the content. */
   isEditor: boolean;
 }
@@ -72,7 +72,7 @@ export const useSchema = (id: string, at?: number) => useQuery(schemaQuery(id, a
 const RETRY_MS = 2000;
 
 /** Opens a store for the project while `isEnabled`, and tries again after errors. */
-export function usePartialStore(id: string, isEnabled: boolean): { partial?: PartialStore; error?: Error } {
+export function useOnDemandStore(id: string, isEnabled: boolean): { onDemand?: OnDemandStore; error?: Error } {
   const [state, setState] = useState({});
   useEffect(() => {
     if (!isEnabled) return undefined;
@@ -80,9 +80,9 @@ export function usePartialStore(id: string, isEnabled: boolean): { partial?: Par
     const open = async (): Promise<(() => void) | undefined> => {
       while (isOpen) {
         try {
-          const partial = await openPartialStore(clientOptions(id));
-          if (isOpen) setState({ partial });
-          return protectEdits(partial.store);
+          const onDemand = await openOnDemandStore(clientOptions(id));
+          if (isOpen) setState({ onDemand });
+          return protectEdits(onDemand.store);
         } catch (error) {
           if (isOpen) setState({ error });
           await new Promise((resolve) => setTimeout(resolve, RETRY_MS));

@@ -1,4 +1,4 @@
-/** The source of rows of a partial store: it starts with empty tables, and follows only the rows that were loaded. */
+/** The source of rows of an `OnDemandStore`: it starts with empty tables, and follows only the rows that were loaded. */
 import type { Key, Store } from '../api.js';
 import { Callbacks } from '../callbacks.js';
 import { keyText, type Json } from '../capture/wire.js';

@@ -23,18 +23,18 @@ import { rowId, RowsOnDemand } from './rows-on-demand.js';
 const MAX_ROWS = 20_000;
 
 /** Opens a project without loading any rows. `project` must be an id. Rejects with StoreError if that fails. */
-export async function openPartialStore(
+export async function openOnDemandStore(
   options: Pick<OpenOptions, 'url' | 'project' | 'token'>,
   overrides: Partial<Platform> = {},
-): Promise<PartialStore> {
+): Promise<OnDemandStore> {
   const platform = createPlatform(overrides);
   const http = new Http(options, platform);
   const source = new RowsOnDemand(http, await startEngine({}, platform.timers)());
-  return new PartialStore(await startStore(source, await source.load(options.project), http, platform), source);
+  return new OnDemandStore(await startStore(source, await source.load(options.project), http, platform), source);
 }
 
 /** A store that holds only the rows that you load. Its reads and subscriptions see no other rows. */
-export class PartialStore {
+export class OnDemandStore {
   /** Edit the loaded rows through this store. */
   readonly store: Store;
   /** Changes when the store has started again without rows, after a change of the contract, a reset or 20,000 rows. */

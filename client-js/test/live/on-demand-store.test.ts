@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
 import { undoManagerOf } from '../../src/bindings/source.js';
-import { openPartialStore } from '../../src/partial/partial-store.js';
+import { openOnDemandStore } from '../../src/on-demand/on-demand-store.js';
 import type { Socket } from '../../src/sync/transport.js';
 import { ServerProcess } from '../fuzz/server-process.js';
 import { until } from '../helpers.js';
@@ -46,7 +46,7 @@ async function library() {
     };
   await sql(...ROWS);
   const network = { beforeResponse: async (): Promise<void> => undefined };
-  const partial = await openPartialStore(
+  const onDemand = await openOnDemandStore(
     { url: server.url, project },
     {
       socket: (url) => new WebSocket(url) as unknown as Socket,
@@ -57,7 +57,7 @@ async function library() {
       },
     },
   );
-  const { store } = partial;
+  const { store } = onDemand;
   const undo = undoManagerOf(store);
   onTestFinished(() => store.close());
   await until(store, () => store.status.connection === 'online');
@@ -66,27 +66,27 @@ async function library() {
     const { version } = await sql(...statements);
     await until(store, () => store.status.version >= version);
   };
-  return { partial, store, undo, network, write, rows: async (query: string) => (await sql(query)).results[0]!.rows };
+  return { onDemand, store, undo, network, write, rows: async (query: string) => (await sql(query)).results[0]!.rows };
 }
 
 it('keeps loaded rows up to date and ignores the others (N1)', async () => {
-  const { partial, store, write } = await library();
-  await partial.loadRows('book', [['a']]);
+  const { onDemand, store, write } = await library();
+  await onDemand.loadRows('book', [['a']]);
   await write(
     "UPDATE book SET title = 'New', author = 'lu'",
     "INSERT INTO book(id) VALUES ('c')",
     "DELETE FROM author WHERE id = 'ja'",
   );
   expect(await store.query('SELECT id, title, author FROM book')).toEqual([{ id: 'a', title: 'New', author: 'lu' }]);
-  expect([store.status.connection, partial.generation]).toEqual(['online', 0]);
+  expect([store.status.connection, onDemand.generation]).toEqual(['online', 0]);
 });
 
 it('applies commits that overtake the rows that it loads (N1)', async () => {
-  const { partial, store, network, write } = await library();
+  const { onDemand, store, network, write } = await library();
   network.beforeResponse = () =>
     write("UPDATE book SET title = 'New' WHERE id = 'a'", "DELETE FROM book WHERE id = 'b'");
-  await partial.loadRows('book', [['a'], ['b']]);
-  expect([store.get('book/a/title'), store.get('book/b'), partial.has('book', ['b'])]).toEqual([
+  await onDemand.loadRows('book', [['a'], ['b']]);
+  expect([store.get('book/a/title'), store.get('book/b'), onDemand.has('book', ['b'])]).toEqual([
     'New',
     undefined,
     true,
@@ -94,8 +94,8 @@ it('applies commits that overtake the rows that it loads (N1)', async () => {
 });
 
 it('validates references, unique values and lengths with rows that it has not seen (N1, N2)', async () => {
-  const { partial, store, rows } = await library();
-  await partial.prepare([
+  const { onDemand, store, rows } = await library();
+  await onDemand.prepare([
     ['u', 'book', ['a'], { author: 'lu' }],
     ['u', 'author', ['ja'], { name: 'Lu Xun' }],
   ]);
@@ -103,11 +103,11 @@ it('validates references, unique values and lengths with rows that it has not se
   expect(() => store.set('author/ja/name', 'Lu Xun')).toThrow(expect.objectContaining({ code: 'unique' }));
   expect((await store.set('book/a/author', 'lu').confirmed).kind).toBe('committed');
 
-  await partial.prepare([['d', 'shelf.boards', ['s', 'p']]]);
+  await onDemand.prepare([['d', 'shelf.boards', ['s', 'p']]]);
   expect((await store.transact((t) => t.delete('shelf/s/boards/p')).confirmed).kind).toBe('committed');
   expect(() => store.transact((t) => t.delete('shelf/s/boards/q'))).toThrow('at least 2');
 
-  await partial.prepare([
+  await onDemand.prepare([
     ['i', 'book.parts', ['a', 'n'], {}],
     ['i', 'book.parts', ['b', 'n'], {}],
   ]);
@@ -116,27 +116,27 @@ it('validates references, unique values and lengths with rows that it has not se
 });
 
 it('loads rows that exceed the limit of a JSON response (N1)', async () => {
-  const { partial, store, write } = await library();
+  const { onDemand, store, write } = await library();
   for (const id of ['a', 'b', 'x1']) await write(`UPDATE book SET title = hex(zeroblob(3000000)) WHERE id = '${id}'`);
-  await partial.loadRows('book', [['a'], ['b'], ['x1']]);
+  await onDemand.loadRows('book', [['a'], ['b'], ['x1']]);
   expect(await store.query('SELECT sum(length(title)) AS n FROM book')).toEqual([{ n: 18_000_000 }]);
 });
 
 it('undoes and redoes a deletion with cascades to rows that it never had (N1, U2)', async () => {
-  const { partial, store, undo, rows } = await library();
+  const { onDemand, store, undo, rows } = await library();
   const all = () =>
     Promise.all(['author', 'book', 'book.parts'].map((name) => rows(`SELECT * FROM "${name}" ORDER BY id`)));
   const before = await all();
-  await partial.prepare([['d', 'author', ['ja']]]);
+  await onDemand.prepare([['d', 'author', ['ja']]]);
   store.transact((t) => t.delete('author/ja'));
-  await partial.prepareUndo();
+  await onDemand.prepareUndo();
   const after = await all();
   expect(after.map(({ length }) => length)).toEqual([1, 5, 0]);
   for (const [step, expected] of [
     ['undo', before],
     ['redo', after],
   ] as const) {
-    await partial.prepareUndo();
+    await onDemand.prepareUndo();
     const { skipped, sent } = undo[step]();
     await sent!.confirmed;
     expect([skipped, await all()]).toEqual([[], expected]);
@@ -144,25 +144,25 @@ it('undoes and redoes a deletion with cascades to rows that it never had (N1, U2
 });
 
 it('does not undo an insert if that would delete rows of another user (N1)', async () => {
-  const { partial, store, undo, write } = await library();
+  const { onDemand, store, undo, write } = await library();
   await store.transact((t) => t.insert('author', { id: 'new' })).confirmed;
   await write("INSERT INTO book(id, author) VALUES ('theirs', 'new')");
-  await partial.prepareUndo();
+  await onDemand.prepareUndo();
   expect(undo.undo()).toMatchObject({ done: false, skipped: [{ path: 'author/new', reason: 'referenced' }] });
 });
 
 it('starts again without rows when it has too many, and can still undo (N1)', async () => {
-  const { partial, store, undo, write, rows } = await library();
-  await partial.loadRows('book', [['a']]);
+  const { onDemand, store, undo, write, rows } = await library();
+  await onDemand.loadRows('book', [['a']]);
   await store.set('book/a/title', 'Mine').confirmed;
   await write(
     "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 20000) INSERT INTO author(id) SELECT '' || i FROM n",
   );
-  await partial.loadRows(
+  await onDemand.loadRows(
     'author',
     Array.from({ length: 20_000 }, (_, at) => [String(at + 1)]),
   );
-  await partial.prepareUndo();
+  await onDemand.prepareUndo();
   expect(await store.query('SELECT count(*) AS n FROM author')).toEqual([{ n: 0 }]);
   await undo.undo().sent!.confirmed;
   expect(await rows("SELECT title FROM book WHERE id = 'a'")).toEqual([['Emma']]);
