@@ -243,13 +243,10 @@ export class Core {
   /** A row as it is below all drafts. `drafted`: only a draft has it. */
   rowBelowDrafts(table: string, key: Key): Row | 'drafted' | undefined {
     const id = idOf(['u', table, key]);
-    let found: Row | 'drafted' | undefined = this.row(table, key);
-    for (const draft of this.stack.drafts.toReversed()) {
-      const entry = draft.net.entries.get(id);
-      if (entry === undefined) continue;
-      const above: Row | undefined = entry.whole || found === 'drafted' ? undefined : found;
-      found = entry.before ? row(Object.entries({ ...above, ...entry.old })) : 'drafted';
-    }
+    const entries = this.stack.drafts.flatMap((draft) => draft.net.entries.get(id) ?? []);
+    if (entries[0]?.before === false) return 'drafted';
+    let found = this.row(table, key);
+    for (const { whole, old } of entries.toReversed()) found = row(Object.entries(whole ? old : { ...found, ...old }));
     return found;
   }
 

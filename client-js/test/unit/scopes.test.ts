@@ -8,6 +8,7 @@ import { passes } from '../../src/store/conditions.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import { pluginHost } from '../../src/store/plugin-host.js';
 import { IncomingFeed } from '../../src/sync/feed.js';
+import type { Json } from '../../src/values.js';
 import { ENGINES } from '../engines.js';
 import { FakeServer, PROJECT } from '../fake/server.js';
 import { waitForIdle } from '../fake/store.js';
@@ -89,7 +90,8 @@ describe('the write check', () => {
       false,
       false,
     ]);
-    const oneOf = { column: 'size', in: [{ $r: 3 }, { $i: '9007199254740993' }] };
+    const values: Json[] = [{ $r: 3 }, { $i: '9007199254740993' }];
+    const oneOf = { column: 'size', in: values };
     expect([3, '3', 9007199254740993n, 2 ** 53].map((cell) => passes(oneOf, cell))).toEqual([true, false, true, false]);
   });
 });
