@@ -38,7 +38,7 @@ CLIENT_LAYERS: Layers = (
     ("index", "sqljs", "plugin", "tables", "devtools", "formily", "tools"),
     ("forms",),
     ("react", "vue", "svelte"),
-    ("viewer", "worker", "partial", "text", "history", "search", "projects"),
+    ("viewer", "worker", "on-demand", "text", "history", "search", "projects"),
     ("store/open-store", "bindings"),
     ("device", "lists", "undo"),
     ("store", "drafts"),

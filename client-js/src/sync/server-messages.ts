@@ -31,9 +31,9 @@ export interface CommitBatch {
   commits: ServerCommit[];
   digest: string;
   /** Only in the feed of a scope, which leaves out commits: the client's version before and after the batch. */
-  span?: Span | undefined;
+  span?: VersionSpan | undefined;
 }
-export interface Span {
+export interface VersionSpan {
   from: number;
   to: number;
 }
@@ -55,7 +55,7 @@ export interface Part {
   of: number;
   data: string;
   digest: string;
-  span?: Span | undefined;
+  span?: VersionSpan | undefined;
 }
 
 /** A mutation was committed or changed nothing. `skipped`: its missing rows, by the table names at `version`. */
@@ -161,7 +161,7 @@ function commitsOf(json: Json): CommitBatch {
   };
 }
 
-function spanOf(json: Json): Span | undefined {
+function spanOf(json: Json): VersionSpan | undefined {
   return json.to === undefined ? undefined : { from: integer(json, 'from'), to: integer(json, 'to') };
 }
 
