@@ -142,7 +142,7 @@ def is_allowed_in(identity: Identity, workspace: str, action: WorkspaceAction) -
         return identity.is_signed_in
     if action.role == "member":
         return role in CREATORS
-    return identity.admin or role == action.role
+    return identity.admin or role == action.role == "owner"  # a contract can have a role named `admin`
 
 
 def require_in(identity: Identity, workspace: str, action: WorkspaceAction) -> None:
