@@ -43,14 +43,14 @@ NEVER: Condition = ()
 
 
 class ConditionReader:
-    """Reads the conditions on one table. It treats `hidden` columns, and references to tables other than `visible`
-    ones, as if they did not exist."""
+    """Reads the conditions on one table. It follows only the given `references`, and treats `hidden` columns as if
+    they did not exist."""
 
     def __init__(
-        self, table: Table, visible: Collection[str], errors: ContractErrors, hidden: Collection[str] = ()
+        self, table: Table, references: Collection[ForeignKey], errors: ContractErrors, hidden: Collection[str] = ()
     ) -> None:
         self._table = table
-        self._visible = visible
+        self._references = references
         self._errors = errors
         self._columns = {column.name: column for column in table.properties if column.name not in hidden}
 
@@ -91,7 +91,7 @@ class ConditionReader:
         return Term(column, value, pointer)
 
     def _reference(self, name: str) -> ForeignKey:
-        links = [link for link in self._table.foreign_keys if name in link.columns and link.table in self._visible]
+        links = [link for link in self._references if name in link.columns]
         if len(links) != 1:
             raise InvalidValue(f"{READABLE} needs a property that belongs to exactly one reference")
         return links[0]

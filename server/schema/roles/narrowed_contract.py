@@ -25,7 +25,7 @@ from ..tables.table_ddl import create_index, create_table, create_view
 from ..tables.table_layout import CROSS_PROPERTY_KEYWORDS, NestedList, ObjectLayout
 from ..tables.table_options import table_indexes
 from ..tables.unions import SchemaResolver, discriminator_of, is_closed_object
-from .scope import Scope
+from .scope import Scope, is_visible_reference
 
 #: Limit on the schemas that are written, before equal ones are shared. Only nested references can reach it.
 MAX_WRITTEN_BYTES = 8 << 20
@@ -125,15 +125,11 @@ def _visible_tables(scope: Scope) -> dict[str, Table]:
     """A set of columns stays unique only if a reference needs that."""
 
     def is_visible(table: str, columns: tuple[str, ...]) -> bool:
-        return table in scope.tables and scope.tables[table].hidden.isdisjoint(columns)
+        return scope.tables[table].hidden.isdisjoint(columns)
 
     tables = [scope.contract.tables[name] for name in scope.tables]
     links = {
-        table.name: tuple(
-            link
-            for link in table.foreign_keys
-            if is_visible(table.name, link.columns) and is_visible(link.table, link.target)
-        )
+        table.name: tuple(link for link in table.foreign_keys if is_visible_reference(table.name, link, scope.tables))
         for table in tables
     }
     targets = {(link.table, link.target) for each in links.values() for link in each}

@@ -127,7 +127,7 @@ class _RoleReader:
         source = table.name if table.name in self._role or table.parent is not None else "*"
         given = self._role.get(source, {})
         where = join(self._pointer, source)
-        conditions = ConditionReader(table, self._tables, self._errors)
+        conditions = ConditionReader(table, table.foreign_keys, self._errors)
         write = conditions.read(given.get("write", False), join(where, "write"))
         if "read" in given:
             read = conditions.read(given["read"], join(where, "read"))
@@ -182,6 +182,10 @@ class _RoleReader:
         for term in terms:
             if term.reference is not None and term.reference.table not in self._rules:
                 self._errors.add(term.pointer, f"never holds, because the role cannot read {term.reference.table}")
+            elif writes and term.reference is not None:
+                for name in self._rules[term.reference.table].hidden.intersection(term.reference.target):
+                    why = f"{term.reference.table}.{name} is hidden, so a role that writes here cannot follow it"
+                    self._errors.add(term.pointer, why)
         tested = {name for term in terms for name in (term.reference.columns if term.reference else [term.column.name])}
         for name in rule.hidden:
             where = next(self._hidden[path] for path in _prefixes(_path(table, name)) if path in self._hidden)

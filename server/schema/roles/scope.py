@@ -14,7 +14,7 @@ from ...common.model import BUILT_IN_ROLES, GrantedRole
 from ..canonical_json import InvalidValue, parse
 from ..contract import Contract
 from ..contract_errors import ContractErrors, join
-from ..contract_table import Table
+from ..contract_table import ForeignKey, Table
 from ..tables.table_layout import is_updates_table
 from .conditions import ALWAYS, NEVER, Condition, ConditionReader, Parameters, compare
 from .role_rules import Rule, dependency_order, read_role
@@ -112,6 +112,12 @@ def bind_scope(contract: Contract, role: GrantedRole, user: str | None, only: st
     return Scope(contract, tables, reads_everything)
 
 
+def is_visible_reference(table: str, link: ForeignKey, visible: Mapping[str, Rule | TableScope]) -> bool:
+    """Whether a role sees all columns at both ends of a reference. Following another one would reveal their values."""
+    ends = ((table, link.columns), (link.table, link.target))
+    return all(name in visible and visible[name].hidden.isdisjoint(columns) for name, columns in ends)
+
+
 def check_granted_role(contract: Contract, role: GrantedRole) -> None:
     """Raise BadRequest if a role that is not built in cannot work, or lacks a parameter. Only for callers who may read
     the whole contract."""
@@ -201,7 +207,8 @@ def _read_selection(only: str, tables: Mapping[str, Table], rules: Mapping[str, 
         elif tables[name].singleton:
             errors.add(where, "a singleton is always loaded")
         else:
-            conditions[name] = ConditionReader(tables[name], rules, errors, rules[name].hidden).read(condition, where)
+            links = [link for link in tables[name].foreign_keys if is_visible_reference(name, link, rules)]
+            conditions[name] = ConditionReader(tables[name], links, errors, rules[name].hidden).read(condition, where)
     order = dependency_order(conditions, tables, "/only", errors)
     _raise_as_bad_request(errors)
     return {name: conditions[name] for name in order}

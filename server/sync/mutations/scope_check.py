@@ -20,7 +20,7 @@ from ...common.model import Change, Edit, Expectation, GrantedRole, Key, Operati
 from ...schema.contract import Contract
 from ...schema.contract_table import ForeignKey, Table
 from ...schema.roles.row_filter import RowMatcher
-from ...schema.roles.scope import Scope, bind_scope
+from ...schema.roles.scope import Scope, bind_scope, is_visible_reference
 from ...schema.roles.unknown_names import unknown_column, unknown_table
 from ..log.apply_changes import same_value
 from ..wire_format import encode_key
@@ -244,9 +244,12 @@ class ScopeCheck(RowOperations):
         targets = {(link.table, link.target) for _, _, link, _ in wanted}
         added = {(name, target, cells_of(row, target)) for name, target in targets for row in written.get(name, ())}
         for table, key, link, values in wanted:
-            rules = self.scope.tables.get(link.table)
-            is_harmless = (link.table, link.target, values) in added or (rules and rules.readable.is_everything)
-            if not is_harmless and not self._is_readable(self._before, link, values):
+            is_harmless = is_visible_reference(table.name, link, self.scope.tables) and (
+                (link.table, link.target, values) in added
+                or self.scope.tables[link.table].readable.is_everything
+                or self._is_readable(self._before, table, link, values)
+            )
+            if not is_harmless:
                 raise self._rejected(table.name, key, self._missing_target(table, link))
 
     def _role_fault(self, row: ChangedRow) -> Fault | None:
@@ -261,14 +264,14 @@ class ScopeCheck(RowOperations):
         if fault := _property_fault([name for name in row.changed if name not in rules.hidden], rules.changeable):
             return fault
         for link, values in _references_only_in(table, row.after, row.before):
-            if not self._is_known_target(link, values):
+            if not self._is_known_target(table, link, values):
                 return self._missing_target(table, link)
         if row.after is not None and not self._after.contains(rules.writable, row.after):
             return Fault("forbidden", "with these values, the row would not be one that your role can change")
         if not rules.hidden.isdisjoint(row.changed):
             return Fault("forbidden", "this would change or delete values that are hidden from your role")
         for link, values in _references_only_in(table, row.before, row.after):
-            if not self._is_readable(self._before, link, values):
+            if not self._is_readable(self._before, table, link, values):
                 why = "the row refers to one that is hidden from your role, so you cannot remove this reference"
                 return Fault("forbidden", why, self._visible_column(table, link))
         return None
@@ -287,20 +290,21 @@ class ScopeCheck(RowOperations):
                     return Fault("outside_selection", why, self._visible_column(table, link))
         return None
 
-    def _is_readable(self, matcher: RowMatcher, link: ForeignKey, values: tuple[Value, ...]) -> bool:
-        rules = self.scope.tables.get(link.table)
-        return rules is not None and matcher.contains_key(rules.readable, link.target, values)
+    def _is_readable(self, matcher: RowMatcher, table: Table, link: ForeignKey, values: tuple[Value, ...]) -> bool:
+        if not is_visible_reference(table.name, link, self.scope.tables):
+            return False
+        return matcher.contains_key(self.scope.tables[link.table].readable, link.target, values)
 
-    def _is_known_target(self, link: ForeignKey, values: tuple[Value, ...]) -> bool:
+    def _is_known_target(self, table: Table, link: ForeignKey, values: tuple[Value, ...]) -> bool:
         """Whether the target of a new reference exists for the user. If the edit itself has moved it out of the scope,
         the row that is to blame gets the error."""
-        if link.table not in self.scope.tables:
+        if not is_visible_reference(table.name, link, self.scope.tables):
             return False
         target = self._rows_after.find(link.table, link.target, values)
         if target is None:
             return False
         is_named = (link.table, cells_of(target, self.table(link.table).key)) in self.named
-        return is_named or self._is_readable(self._before, link, values) or self._is_readable(self._after, link, values)
+        return is_named or any(self._is_readable(each, table, link, values) for each in (self._before, self._after))
 
     def _missing_target(self, table: Table, link: ForeignKey) -> Fault:
         target = f"a row of {link.table}" if link.table in self.scope.tables else "a row"
