@@ -127,7 +127,7 @@ class LoadAccess:
         if not role.is_built_in:
             check_granted_role(project.contract, role)
         scope = bind_scope(project.contract, role, user, self._only)
-        return ClientRights.of(user or ANONYMOUS_IDENTITY.user, role.name, scope), scope
+        return self._scopes.client_rights(user or ANONYMOUS_IDENTITY.user, role.name, scope), scope
 
 
 def _visible_contract(scope: Scope, changes: list[ContractChange], epoch: str) -> VisibleContract:

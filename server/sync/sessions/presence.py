@@ -28,8 +28,8 @@ HIDDEN_STATE = Raw(b"{}")
 
 
 class PresencePeer(Struct, frozen=True, gc=False):
-    """`readable`: `Scope.role_digest` of the sender; None if they read everything. Other clients must not get it,
-    because they could guess the parameters of the role from it. `writes` names tables, so it goes only with signals."""
+    """`readable`: as in the sender's `ClientRights`; None if they read everything. `writes` names tables, so it goes
+    only with signals."""
 
     sender: Sender
     readable: str | None = None
