@@ -194,6 +194,7 @@ class DownloadAccess:
             await self._services.texts.flush(project)
         else:
             await project.history.resolve_version(at)
+        self._access.require(ProjectAction.DOWNLOAD)  # this node may have caught up with new rules
         if form == "ndjson":
             version = at or project.version
             lines = CommitReader(self._access, project, project.history.dropped_version, memory).lines(version)

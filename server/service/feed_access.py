@@ -35,6 +35,7 @@ class FeedAccess:
             raise CursorGone(f"the project was restored, and version {after} belongs to its earlier log")
         await project.catch_up_to(after)  # the client may have this version from another node
         await project.check_cursor(after, digest)
+        self._access.require(ProjectAction.FOLLOW)  # the new commits may have changed the rules of the role
         return CommitReader(self._access, project, after, memory)
 
     async def resume(self, project: Project, after: int, digest: str | None) -> CursorGone | None:

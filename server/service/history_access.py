@@ -201,6 +201,7 @@ class HistoryAccess:
             until = project.version if end is None else end
             for version in (start, until):
                 await project.history.resolve_version(version)
+            self._access.require(ProjectAction.READ_HISTORY)  # this node may have caught up with new rules
             span = await project.history.diff(min(start, until), max(start, until))
             types = _column_types(project)
 

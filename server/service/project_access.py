@@ -276,6 +276,7 @@ class ProjectAccess:
         """The contract of a version, and the largest key until now of each table with `autoincrement`."""
         async with self.hold(ProjectAction.LIST_TABLES) as project:
             contract = await project.history.contract(version)
+            self.require(ProjectAction.LIST_TABLES)  # this node may have caught up with new rules
             counts = any(table.autoincrement for table in contract.tables.values())
             return contract, await project.read(autoincrement_numbers) if counts else {}
 

@@ -119,6 +119,7 @@ class WorkspaceAccess:
                 await self.services.texts.flush(project)
             else:
                 version = await project.history.resolve_version(version)
+            source.require(ProjectAction.COPY)  # this node may have caught up with new rules
         return await self._catalog.fork(source.id, version, settings, self._user)
 
     async def begin_import(self, settings: ProjectSettings, size: int) -> Import:
