@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from ...common.errors import Rejected, RoleNotUsable
 from ...common.model import Edit, Expectation, GrantedRole, Operation, ValidationError
-from ..canonical_json import parse
+from ..canonical_json import InvalidValue, parse
 from ..contract_errors import join
 from ..roles.role_rules import Rule
 from ..roles.unknown_names import unknown_column, unknown_table
@@ -96,10 +96,14 @@ class _VisibleNames(_FormerNames):
 
 def _selection(only: str, names: _FormerNames) -> str:
     """Rename the tables and properties. The dry run reports a selection that is malformed."""
-    selection = parse(only)
-    if not isinstance(selection, dict):
-        return only
+    try:
+        selection = parse(only)
+        return msgspec.json.encode(_renamed(selection, names)).decode() if isinstance(selection, dict) else only
+    except (InvalidValue, RecursionError):  # the push was decoded on a shorter stack
+        raise Rejected("invalid", "only: is nested too deeply") from None
 
+
+def _renamed(selection: dict[str, Any], names: _FormerNames) -> dict[str, Any]:
     def clause(table: str, terms: Any) -> Any:
         if not isinstance(terms, dict):
             return terms
@@ -110,7 +114,7 @@ def _selection(only: str, names: _FormerNames) -> str:
         if (now := names.table(table)) is not None:  # a table that is gone has no rows to select
             is_list = isinstance(condition, list)
             renamed[now] = [clause(table, each) for each in condition] if is_list else clause(table, condition)
-    return msgspec.json.encode(renamed).decode()
+    return renamed
 
 
 def _gone(table: str, name: str) -> NoReturn:
