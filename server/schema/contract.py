@@ -70,7 +70,7 @@ class Contract:
 
         @lru_cache(CACHED_RULES)
         def read(text: str) -> RoleRules | None:
-            errors = ContractErrors()
+            errors = ContractErrors(suggestions=0)
             rules = read_role(json.loads(text), tables, "/role", errors)
             return None if errors else rules
 
@@ -100,7 +100,9 @@ class Contract:
     @cached_property
     def memory_bytes(self) -> int:
         """An estimate of the memory that an open project needs for this contract."""
-        return COLUMN_BYTES * sum(len(table.columns) for table in self.tables.values())
+        columns = sum(len(table.columns) for table in self.tables.values())
+        rules = [rule for role in self.roles.values() for rule in role.rules.values()]
+        return COLUMN_BYTES * columns + sum([rule.memory_bytes for rule in rules])
 
     @property
     def triggers(self) -> Mapping[str, str]:

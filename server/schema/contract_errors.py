@@ -12,6 +12,8 @@ from ..common.model import ValidationError
 Schema = dict[str, Any]
 #: How many errors can suggest a similar word. Each suggestion takes about 0.1 ms.
 MAX_SUGGESTIONS = 100
+#: Pairs of characters that one suggestion may compare. At worst, that takes about 15 ms.
+MAX_COMPARED = 50_000
 
 
 def join(pointer: str, *steps: str | int) -> str:
@@ -26,7 +28,8 @@ def steps(pointer: str) -> list[str]:
 class ContractErrors:
     """Collects all errors, so that the author can fix them in one pass."""
 
-    def __init__(self) -> None:
+    def __init__(self, suggestions: int = MAX_SUGGESTIONS) -> None:
+        self._suggestions_left = suggestions
         self._errors: dict[tuple[str, str], ValidationError] = {}
 
     def add(self, pointer: str, message: str) -> None:
@@ -34,7 +37,10 @@ class ContractErrors:
 
     def add_unknown(self, pointer: str, word: str, known: Iterable[str], what: str) -> None:
         """Report a word that is not one of the known ones, and suggest the most similar of them."""
-        similar = get_close_matches(word, known, 1) if len(self._errors) < MAX_SUGGESTIONS else []
+        self._suggestions_left -= 1
+        words = list(known) if self._suggestions_left >= 0 else []
+        is_affordable = 0 < len(word) * sum(map(len, words)) <= MAX_COMPARED
+        similar = get_close_matches(word, words, 1) if is_affordable else []
         self.add(pointer, f"`{word}` is not {what}" + (f"; did you mean `{similar[0]}`?" if similar else ""))
 
     def __bool__(self) -> bool:

@@ -117,6 +117,11 @@ class Table:
         return tuple(column for column in self.columns.values() if column.path)
 
     @cached_property
+    def in_optional_objects(self) -> frozenset[str]:
+        """The columns of objects that can be left out as a whole."""
+        return frozenset(column.name for group in self.root.groups if group.sparse for column in group.leaves)
+
+    @cached_property
     def stored_defaults(self) -> Row:
         """The cells that a new row has unless it is given others."""
         return {each.name: each.stored_default for each in self.properties if each.stored_default is not None}

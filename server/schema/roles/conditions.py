@@ -99,8 +99,7 @@ class ConditionReader:
     def _check_comparable(self, column: Column) -> None:
         if column.form in ("json", "base64") or column.shared_text:
             raise InvalidValue("conditions cannot compare JSON values, bytes or shared texts")
-        groups = self._table.root.groups
-        if column.default is not None and any(group.sparse and column in group.leaves for group in groups):
+        if column.default is not None and column.name in self._table.in_optional_objects:
             raise InvalidValue("its default applies only while its optional object exists; use another property")
 
 

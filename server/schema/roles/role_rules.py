@@ -19,6 +19,12 @@ MAX_ROLES = 100
 MAX_ROLE_TERMS = 1000
 #: Tables in a chain of nested lists and `$readable`.
 MAX_CHAIN = 16
+#: Tables of a project with roles or selections. Requests bind a scope on the event loop, table by table.
+MAX_TABLES = 500
+TOO_MANY_TABLES = f"roles and selections work with at most {MAX_TABLES} tables, counting nested lists and shared texts"
+#: Estimated memory of a rule, and of each column that it names.
+RULE_BYTES = 500
+NAME_BYTES = 64
 RULE_KEYWORDS = ("read", "write", "hide", "change")
 
 
@@ -33,6 +39,10 @@ class Rule(NamedTuple):
     write: Condition | None
     hidden: frozenset[str]
     changeable: frozenset[str] | None
+
+    @property
+    def memory_bytes(self) -> int:
+        return RULE_BYTES + NAME_BYTES * (len(self.hidden) + len(self.changeable or ()))
 
 
 class RoleOutline(NamedTuple):
@@ -70,6 +80,9 @@ def read_roles(roles: Any, tables: Mapping[str, Table], errors: ContractErrors) 
 
 
 def read_role(role: Any, tables: Mapping[str, Table], pointer: str, errors: ContractErrors) -> RoleRules:
+    if len(tables) > MAX_TABLES:
+        errors.add(pointer, TOO_MANY_TABLES)
+        return RoleRules({}, RoleOutline(reads_everything=False, writes=False))
     if not isinstance(role, dict) or not all(isinstance(rule, dict) for rule in role.values()):
         errors.add(pointer, 'a role must be an object with a rule for each table, such as {"*": {"read": true}}')
         role = {}
@@ -206,8 +219,7 @@ class _RoleReader:
 def _is_required(table: Table, name: str) -> bool:
     """Whether a new row needs a value. It does not if the whole of an optional object can be left out."""
     column = table.columns[name]
-    is_optional = any(group.sparse and column in group.leaves for group in table.root.groups)
-    return column.needs_value and column.initial is None and not is_optional
+    return column.needs_value and column.initial is None and name not in table.in_optional_objects
 
 
 def _path(table: Table, column: str) -> str:

@@ -16,13 +16,18 @@ from ..contract import Contract
 from ..contract_errors import ContractErrors, join
 from ..contract_table import ForeignKey, Table
 from ..tables.table_layout import is_updates_table
-from .conditions import ALWAYS, NEVER, Condition, ConditionReader, Parameters, compare
-from .role_rules import Rule, dependency_order, read_role
-from .row_filter import OneOf, RefersTo, RowFilter, Test
+from .conditions import ALWAYS, NEVER, Condition, ConditionReader, Parameters, compare, parameter_name
+from .role_rules import MAX_TABLES, TOO_MANY_TABLES, Rule, dependency_order, read_role
+from .row_filter import RefersTo, RowFilter, Test
 
 MAX_SELECTION_BYTES = 8 * 1024
-#: Values in all tests of a scope. A long parameter counts each time that a condition uses it.
+#: Values in all conditions of a scope. A parameter counts each time that a condition uses it.
 MAX_VALUES = 20_000
+#: A text counts as one more value for each time that it has this many characters.
+VALUE_CHARACTERS = 100
+#: Estimated memory of a live session for each value and each table of its scope.
+VALUE_BYTES = 400
+TABLE_BYTES = 4000
 
 
 class TableScope(NamedTuple):
@@ -53,6 +58,13 @@ class Scope:
     tables: Mapping[str, TableScope]
     #: Whether the role hides nothing. The selection may still leave rows out.
     reads_everything: bool
+    #: As counted for `MAX_VALUES`.
+    value_count: int
+
+    @property
+    def memory_bytes(self) -> int:
+        """An estimate of the memory that a live session needs for this scope."""
+        return VALUE_BYTES * self.value_count + TABLE_BYTES * len(self.tables)
 
     @cached_property
     def is_whole(self) -> bool:
@@ -109,7 +121,7 @@ def bind_scope(contract: Contract, role: GrantedRole, user: str | None, only: st
         )
         for name, rows in writable.items()
     }
-    return Scope(contract, tables, reads_everything)
+    return Scope(contract, tables, reads_everything, binder.value_count)
 
 
 def is_visible_reference(table: str, link: ForeignKey, visible: Mapping[str, Rule | TableScope]) -> bool:
@@ -121,7 +133,7 @@ def is_visible_reference(table: str, link: ForeignKey, visible: Mapping[str, Rul
 def check_granted_role(contract: Contract, role: GrantedRole) -> None:
     """Raise BadRequest if a role that is not built in cannot work, or lacks a parameter. Only for callers who may read
     the whole contract."""
-    errors = ContractErrors()
+    errors = ContractErrors(suggestions=1)
     rules = contract.roles.get(role.name)
     if role.rules is not None:
         rules = read_role(json.loads(role.rules), contract.tables, "/role", errors)
@@ -150,7 +162,7 @@ class _Binder:
 
     def __init__(self, tables: Mapping[str, Table]) -> None:
         self._tables = tables
-        self._values_left = MAX_VALUES
+        self.value_count = 0
 
     def follow_parent(
         self, name: str, filters: Mapping[str, RowFilter], wider: Mapping[str, RowFilter] | None = None
@@ -175,16 +187,25 @@ class _Binder:
             clauses.append([])
             for term in clause:
                 link = term.reference
+                self._count(term.value, parameters if link is None else None)
                 test: Test
                 if link is None:
                     test = compare(term.column, term.value, parameters)
                 else:
                     test = RefersTo(link.columns, link.target, filters.get(link.table))
                 clauses[-1].append(test)
-                self._values_left -= len(test.values) if isinstance(test, OneOf) else 1
-                if self._values_left < 0:
-                    raise RoleNotUsable(f"its conditions have more than {MAX_VALUES:,} values; use shorter parameters")
         return clauses
+
+    def _count(self, value: Any, parameters: Parameters | None) -> None:
+        """Count the values of a term before they are converted, because repeated and invalid ones take time too. With
+        `parameters` of None, texts are constants."""
+        for item in value.values() if isinstance(value, dict) else value if isinstance(value, list) else [value]:
+            if parameters is not None and (name := parameter_name(item)) is not None:
+                self._count(parameters.get(name) or None, None)
+                continue
+            self.value_count += 1 + (len(item) // VALUE_CHARACTERS if isinstance(item, str) else 0)
+            if self.value_count > MAX_VALUES:
+                raise RoleNotUsable(f"its conditions have more than {MAX_VALUES:,} values; use shorter parameters")
 
 
 def _read_selection(only: str, tables: Mapping[str, Table], rules: Mapping[str, Rule]) -> dict[str, Condition]:
@@ -197,7 +218,9 @@ def _read_selection(only: str, tables: Mapping[str, Table], rules: Mapping[str, 
         raise BadRequest(f"only: {problem}") from None
     if not isinstance(selection, dict):
         raise BadRequest('only: must be an object with a condition for each table, such as {"wall": {"storey": "S1"}}')
-    errors = ContractErrors()
+    if len(tables) > MAX_TABLES:
+        raise BadRequest(f"only: {TOO_MANY_TABLES}")
+    errors = ContractErrors(suggestions=1)
     conditions = dict.fromkeys(rules, ALWAYS)
     names = [name for name in rules if not is_updates_table(name)]
     for name, condition in selection.items():
