@@ -116,6 +116,13 @@ def test_public_takes_only_roles_of_the_contract(owner: Caller, site: str, publi
     assert owner.status("PATCH", site, {"public": public}) == 400
 
 
+@pytest.mark.parametrize("public", ["gest", "contractor"])
+def test_a_new_project_takes_only_a_public_role_that_works(owner: Caller, site: str, public: str) -> None:  # P28
+    for source in ({"contract": SITE}, {"from": {"project": site.removeprefix("projects/")}}):
+        refused = owner.send("POST", "workspaces/acme/projects", {**source, "public": public})
+        assert (refused.status_code, public in refused.text) == (400, True)
+
+
 def test_an_unknown_role_opens_and_lists_nothing(server: ServerThread, site: str) -> None:  # P28
     manager = Caller(server, "mo:acme:manager")
     assert manager.do("GET", "projects")["projects"] == []
