@@ -5,17 +5,26 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import AsyncExitStack
+from typing import NamedTuple
 
 from ..common.errors import BadRequest, CursorGone, Restoring, Unavailable
 from ..common.model import EncodedCommit
 from ..processes.budget import Reservation
 from ..project.project import Project
+from ..schema.roles.narrowed_contract import narrow_contract
 from ..sync.sessions.session_actions import SessionRights
 from .permissions import ProjectAction
 from .project_access import ProjectAccess
 from .scope_access import ScopeAccess
 
 PAGE_COMMITS = 100
+
+
+class PreparedScope(NamedTuple):
+    """`contract`: the narrowed one as JSON. It holds as long as the session has these `rights`."""
+
+    rights: SessionRights
+    contract: str
 
 
 class FeedAccess:
@@ -48,13 +57,22 @@ class FeedAccess:
             return gone
         return None
 
+    async def prepare_scope(self, project: Project, only: str | None) -> PreparedScope | None:
+        """Narrow the contract for a session that starts, on a thread, because a large one takes a second. None if the
+        session has no scope, or cannot use its selection. Raises as `session_rights` and `narrow_contract`."""
+        rights, gone = self.session_rights(project, only)
+        if rights.scope is None:
+            return None
+        narrowed = await project.readers.run_cleanup(narrow_contract, rights.scope)
+        return PreparedScope(rights, narrowed.text) if gone is None else None
+
     def admit(
-        self, project: Project, only: str | None, loaded: str | None, cursor: int | None
+        self, project: Project, only: str | None, loaded: str | None, cursor: int | None, known: SessionRights | None
     ) -> tuple[SessionRights, CursorGone | None]:
         """Like `session_rights`, for a session that starts. It also needs the scope that its client has `loaded`, and
         a cursor that is not before that (SPEC P35). Also raises as `Catalog.require_available`."""
         self._services.catalog.require_available(project)
-        rights, gone = self.session_rights(project, only)
+        rights, gone = self.session_rights(project, only, known)
         if gone is not None:
             return rights, gone
         if rights.scope is None:

@@ -6,14 +6,19 @@ import copy
 import json
 import os
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
 
+from sharelite.api.websocket import project_room
+from sharelite.config import MIB, Limits
+from sharelite.project import scope_passes
 from tests.support.building_site import MARKER, MEMBERS, OWNER, ROWS, SITE, create_site
 from tests.support.scoped_sockets import check_convergence, load_scope, open_scope
 from tests.support.server_thread import LiveSocket, ServerThread
 from tests.support.tenants import Caller, login
+from tests.support.waiting import wait_for
 
 SECOND_STOREY = {"element": {"storey": "S2"}}
 RENAME_WALLS = ["u", "layer", ["walls"], {"name": "Outer walls"}]
@@ -172,3 +177,43 @@ def test_an_answer_follows_the_cursor_past_hidden_commits(server: ServerThread, 
         socket.send("push", id=[socket.client, 1], changes=[["u", "element", ["wall"], {"status": "unknown"}]])
         moved, rejected = until(socket, "rejected")
         assert (moved["to"], moved["commits"], rejected["version"]) == (hidden, [], hidden)
+
+
+def test_a_long_catch_up_continues_with_new_commits(
+    server: ServerThread, owner: Caller, site: str, monkeypatch: pytest.MonkeyPatch
+) -> None:  # P34
+    monkeypatch.setattr(scope_passes, "CATCH_UP_SECONDS", 0)
+    hello = load_scope(server, site, "gus").hello
+    missed = write(owner, site, RENAME_WALLS)
+    with server.open(site, "gus", **hello) as socket:
+        assert next_commit(socket)["v"] == missed
+        later = write(owner, site, ["u", "layer", ["pipes"], {"name": "Drains"}])
+        assert next_commit(socket)["v"] == later
+
+
+def test_scoped_clients_reconnect_if_new_rights_take_too_long(
+    server: ServerThread, owner: Caller, site: str, monkeypatch: pytest.MonkeyPatch
+) -> None:  # W25
+    monkeypatch.setattr(project_room, "RIGHTS_SECONDS", 0)
+    with open_scope(server, site, "gus") as scoped, open_scope(server, site, "ed") as whole:
+        owner.do("PUT", f"projects/{site}/members/ida", {"role": "guest"})
+        assert until(scoped, "goodbye")[-1]["code"] == "unavailable"
+        version = write(owner, site, RENAME_WALLS)
+        assert until(whole, "commits")[-1]["commits"][0]["v"] == version
+
+
+def test_large_scopes_of_sessions_count_as_memory(tmp_path: Path) -> None:  # W11
+    large = {"role": {"layer": {"read": [{"id": "$ids"}] * 16}}, "parameters": {"ids": ["x"] * 1000}}
+    with ServerThread(tmp_path, authenticate=login, limits=Limits(transit_memory=20 * MIB)) as server:
+        owner = Caller(server, OWNER)
+        site = create_site(owner)
+        owner.do("PUT", f"projects/{site}/members/max", large)
+
+        def greeting() -> str:
+            with server.open(site, "max") as socket:
+                return str(socket.welcome.get("code", socket.welcome["type"]))
+
+        with server.open(site, "max") as first:
+            assert first.welcome["type"] == "welcome"
+            assert greeting() == "unavailable"
+        wait_for(lambda: greeting() == "welcome")

@@ -19,6 +19,7 @@ from starlette.websockets import WebSocket, WebSocketDisconnect
 from ...access.auth import rate_limit_key
 from ...common.errors import CursorGone, MutationOutcomeUnknown, PartlyHidden, ShareliteError
 from ...common.model import Outcome
+from ...processes.budget import Reservation
 from ...service.download_access import DownloadAccess
 from ...service.feed_access import FeedAccess
 from ...service.permissions import ProjectAction
@@ -67,6 +68,7 @@ class LiveConnection:
         #: Counts the connection and keeps the project open, from the greeting until the connection ends.
         self._stack = AsyncExitStack()
         self._room: ProjectRoom | None = None
+        self._scope_memory: Reservation | None = None
         self._waiter: asyncio.Future[None] | None = None
         self._capacity: asyncio.Future[None] | None = None
         self._sending_since = 0.0
@@ -87,6 +89,7 @@ class LiveConnection:
             sender.cancel()
             if self._room is not None:
                 self._sockets.leave(self, self._room)
+            self._release_memory()
             await self._stack.aclose()
 
     def wake(self) -> None:
@@ -123,9 +126,22 @@ class LiveConnection:
         """Resets a feed whose selection is no longer valid."""
         assert self._project is not None
         rights, gone = FeedAccess(access).session_rights(self._project, self._only, known)
+        if rights is not known:
+            self._reserve_memory(access, rights)
         if gone is not None and self.session.is_live:
             self.session.reset(gone)
         return rights
+
+    def _reserve_memory(self, access: ProjectAccess, rights: SessionRights) -> None:
+        """Count the scope of the session, in place of its earlier one. Raises Unavailable."""
+        self._release_memory()
+        if rights.scope is not None:
+            self._scope_memory = Reservation(access.memory, f"scoped sessions of {access.id}")
+            self._scope_memory.add(rights.scope.memory_bytes)
+
+    def _release_memory(self) -> None:
+        if self._scope_memory is not None:
+            self._scope_memory.release()
 
     def _reserve_client_id(self) -> None:
         """Apply the session's current rights to the reservation of its client id."""
@@ -228,8 +244,10 @@ class LiveConnection:
         snapshot = None
         with suppress(PartlyHidden):
             snapshot = await DownloadAccess(access).describe_newest(self._websocket.scope.get("root_path", ""))
+        known, contract = await feed.prepare_scope(project, hello.selection) or (None, "")
         # Changes of the rights are sent only to clients in the room. From here on this client is one of them.
-        rights, scope_gone = feed.admit(project, hello.selection, hello.loaded, hello.cursor)
+        rights, scope_gone = feed.admit(project, hello.selection, hello.loaded, hello.cursor, known)
+        self._reserve_memory(access, rights)
         self._access = access
         self._only = hello.selection
         if self._room is None:
@@ -240,7 +258,7 @@ class LiveConnection:
             Greeting(
                 project=project.id,
                 epoch=project.epoch,
-                contract=self._room.contract(rights.scope),
+                contract=Raw(contract) if rights is known else self._room.contract(rights.scope),
                 contract_hash=project.contract.hash,
                 changefeed=project.feed,
                 open_feed=partial(self._room.open_feed, self, rights),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Iterable
 from functools import partial
 from typing import TYPE_CHECKING
@@ -10,7 +11,7 @@ from typing import TYPE_CHECKING
 import msgspec
 from msgspec import Raw
 
-from ...common.errors import ShareliteError
+from ...common.errors import ShareliteError, Unavailable
 from ...common.metrics import Metrics
 from ...config import Limits
 from ...project.scope_passes import ScopePasses
@@ -30,6 +31,8 @@ if TYPE_CHECKING:
 MIN_PAUSE = 0.001
 #: Clients that are served in one iteration of the event loop.
 CLIENTS_PER_ITERATION = 4
+#: Processor time for binding scopes again after a change of rights. The remaining clients reconnect, and so take turns.
+RIGHTS_SECONDS = 0.5
 
 
 class ConnectionReplaced(ShareliteError):
@@ -105,8 +108,12 @@ class ProjectRoom:
     def update_rights(self) -> None:
         """Update the rights of all clients, who may also see a change of presence."""
         self._bound_contract = self.project.contract
+        deadline = time.thread_time() + RIGHTS_SECONDS
         for connection in list(self.connections):
-            connection.update_rights()
+            if connection.session.rights.for_client.rules is not None and time.thread_time() >= deadline:
+                connection.session.goodbye(Unavailable("the rights of this project have changed; connect again"))
+            else:
+                connection.update_rights()
         self.wake()
 
     def reserve(self, session: ClientSession, sender: Sender) -> None:

@@ -104,6 +104,8 @@ class FilteredCommits:
         #: The result is incomplete for cursors before this version, for this reason.
         self.first_cursor = 0
         self.reason = ""
+        #: Whether the reason is the time limit of the request.
+        self.is_out_of_time = False
         #: The same by scope, where too many rows have entered or left.
         self.first_cursors: dict[str, int] = {}
 
@@ -123,6 +125,7 @@ class PassRequest(Struct, frozen=True):
     version: int
     digest: str
     recent: Sequence[EncodedCommit] = ()
+    seconds: float = MAX_SECONDS
 
 
 def filter_commits(
@@ -162,7 +165,7 @@ class _BackwardPass:
         self._rows = RewoundRows(connection, self._tables, self._spend)
         self._cache = MatchCache(self._spend)
         self._matcher = IndexMatcher(self._index, self._cache, self._rows.find, self._check_time)
-        self._deadline = time.monotonic() + MAX_SECONDS
+        self._deadline = time.monotonic() + request.seconds
         self._spent = 0
         self._changes_left = self._referrers_left = MAX_ROWS
 
@@ -209,6 +212,7 @@ class _BackwardPass:
         return commits
 
     def _decode(self, encoded: EncodedCommit) -> _StoredCommit:
+        self._check_time()
         text = encoded.json
         self._spend(decoded_size(text) if len(text) > RESERVATION_BYTES else len(text))
         commit = _decode_commit(text)
@@ -332,7 +336,8 @@ class _BackwardPass:
                 raise CursorGone(TOO_MANY_CHANGES) from problem
 
     def _check_time(self) -> None:
-        if time.monotonic() > self._deadline:
+        if time.monotonic() >= self._deadline:
+            self._result.is_out_of_time = True
             raise CursorGone(TOO_MANY_CHANGES)
 
 

@@ -7,6 +7,7 @@ the rows to which it refers, to the clauses that accept them. Only ranges are co
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from functools import cached_property
 from operator import attrgetter
 from typing import NamedTuple
 
@@ -82,16 +83,11 @@ _depth = attrgetter("depth")
 class TableFilters:
     """The filters of one table."""
 
-    def __init__(self, contract: Contract, name: str) -> None:
+    def __init__(self, position: int, unique: frozenset[str]) -> None:
         #: In the contract, which lists parents before children.
-        self.position = list(contract.tables).index(name)
+        self.position = position
         #: The columns of unique sets that references lead to. They are unique in the files of scopes too.
-        self.unique = frozenset(
-            column
-            for other in contract.tables.values()
-            for link in other.foreign_keys
-            for column in (link.target if link.table == name else ())
-        ).difference(contract.tables[name].key)
+        self.unique = unique
         #: The columns whose values are tested, and the references that are followed from and to this table.
         self.columns: Columns = ()
         self.links: list[FilterLink] = []
@@ -178,6 +174,18 @@ class FilterIndex:
         self._scopes: dict[str, Scope] = {}
         self._filters: dict[RowFilter, IndexedFilter] = {}
 
+    @cached_property
+    def _layouts(self) -> dict[str, tuple[int, frozenset[str]]]:
+        """The `position` and `unique` of each table."""
+        tables = self.contract.tables
+        targets: dict[str, set[str]] = {name: set() for name in tables}
+        for link in (link for table in tables.values() for link in table.foreign_keys):
+            targets[link.table].update(link.target)
+        return {
+            name: (position, frozenset(targets[name]).difference(tables[name].key))
+            for position, name in enumerate(tables)
+        }
+
     def set_scopes(self, scopes: Mapping[str, Scope]) -> None:
         """`scopes`: by their digests. Only the filters of new and of removed scopes are visited."""
         for digest in scopes.keys() - self._scopes.keys():
@@ -202,7 +210,7 @@ class FilterIndex:
                 self._filters[rows] = added = IndexedFilter(self._filters[rows.within] if rows.within else None)
                 added.clauses += self._clauses(rows, added)
                 if rows.table not in self.tables:
-                    self.tables[rows.table] = TableFilters(self.contract, rows.table)
+                    self.tables[rows.table] = TableFilters(*self._layouts[rows.table])
                 self.tables[rows.table].add(added)
             self._filters[rows].needed_by.add(scope.digest)
         for table in scope.tables.values():

@@ -1,8 +1,9 @@
 """The feeds of the sessions that hold only a part of a project, and the passes that they need (SPEC P34).
 
 Feeds that are up to date *follow*: one pass serves them all, and costs nothing for those that it does not concern. A
-feed that is new, or whose client reads slowly, waits for a pass that catches up. This module does no I/O and uses no
-clock. Event loop thread only.
+feed that is new, or whose client reads slowly, waits for a pass that catches up. The followers wait for that pass too,
+so it gets little time. If it needs more, a *slow* pass repeats it beside the others. This module does no I/O and uses
+no clock. Event loop thread only.
 """
 
 from __future__ import annotations
@@ -16,11 +17,13 @@ from ...common.model import EncodedCommit
 from ...processes.budget import Reservation
 from ...schema.roles.scope import Scope
 from ..sessions.changefeed import COMMIT_BYTES, FRAME_BYTES, Changefeed, FeedMessage, Wake, split_commit
-from .commit_filter import MAX_COMMITS, TOO_MANY_CHANGES, FilteredCommits, PassRequest, ScopedCommit
+from .commit_filter import MAX_COMMITS, MAX_SECONDS, TOO_MANY_CHANGES, FilteredCommits, PassRequest, ScopedCommit
 from .filter_index import FilterIndex
 
 #: A feed with more unsent bytes stops following until its client has read them.
 MAX_QUEUED_BYTES = 1 << 20
+#: Feeds times commits of a pass that catches up. The event loop queues each commit for each feed.
+MAX_DELIVERIES = 50_000
 
 
 class ResultMemory:
@@ -151,28 +154,32 @@ class PlannedPass(NamedTuple):
     request: PassRequest
     scopes: dict[str, Scope] | None
     feeds: list[ScopedFeed] | None
+    is_slow: bool = False
 
 
 class ScopedFeeds:
     """The scoped feeds of a project. They must all be closed when its contract changes.
 
     After `request_pass` or a commit, the caller runs the passes from `plan`, one at a time, and ends each with
-    `deliver` or `fail`.
+    `deliver` or `fail`. It does the same with those from `plan_slow`, independently.
     """
 
-    def __init__(self, changefeed: Changefeed, request_pass: Callable[[], None]) -> None:
+    def __init__(self, changefeed: Changefeed, request_pass: Callable[[], None], catch_up_seconds: float) -> None:
         #: Up to which the commits are filtered for the followers, and its log digest.
         self.version = changefeed.version
         self.digest = changefeed.digest
         self._changefeed = changefeed
         self._request_pass = request_pass
+        self._catch_up_seconds = catch_up_seconds
         self._following: set[ScopedFeed] = set()
         self._by_scope: dict[str, set[ScopedFeed]] = {}
         self._by_user: dict[str, set[ScopedFeed]] = {}
         #: Of the followers' scopes. `_is_indexed`: it has exactly these.
         self._index: FilterIndex | None = None
         self._is_indexed = False
-        self._catching_up: set[ScopedFeed] = set()
+        #: The feeds that wait for a pass that catches up, and for a slow one, in the order of their arrival.
+        self._catching_up: dict[ScopedFeed, None] = {}
+        self._far_behind: dict[ScopedFeed, None] = {}
         #: Followers whose session waits for its cursor to move.
         self._impatient: set[ScopedFeed] = set()
         self._has_served_followers = False
@@ -181,18 +188,24 @@ class ScopedFeeds:
     def has_followers(self) -> bool:
         return bool(self._following)
 
+    @property
+    def needs_slow_pass(self) -> bool:
+        return bool(self._far_behind)
+
     def is_following(self, feed: ScopedFeed) -> bool:
         return feed in self._following
 
     def catch_up(self, feed: ScopedFeed) -> None:
-        self._catching_up.add(feed)
-        self._request_pass()
+        if feed not in self._far_behind:
+            self._catching_up[feed] = None
+            self._request_pass()
 
     def wake_after_pass(self, feed: ScopedFeed) -> None:
         self._impatient.add(feed)
 
     def remove(self, feed: ScopedFeed) -> None:
-        self._catching_up.discard(feed)
+        self._catching_up.pop(feed, None)
+        self._far_behind.pop(feed, None)
         self._impatient.discard(feed)
         if feed in self._following:
             self._following.remove(feed)
@@ -219,13 +232,28 @@ class ScopedFeeds:
         self._has_served_followers = is_due and not (self._catching_up and self._has_served_followers)
         if self._has_served_followers:
             return self._plan_for_followers()
-        if not self._catching_up:
+        return self._plan_catch_up(is_slow=False)
+
+    def plan_slow(self) -> PlannedPass | None:
+        return self._plan_catch_up(is_slow=True)
+
+    def _plan_catch_up(self, is_slow: bool) -> PlannedPass | None:
+        feeds: list[ScopedFeed] = []
+        after = self.version
+        for feed in self._waiting(is_slow):
+            oldest = min(after, feed.filtered)
+            if not feeds or (len(feeds) + 1) * (self.version - oldest) <= MAX_DELIVERIES:
+                feeds.append(feed)
+                after = oldest
+        if not feeds:
             return None
-        feeds = list(self._catching_up)
-        after = min([feed.filtered for feed in feeds])
-        index = FilterIndex(feeds[0].scope.contract)
-        request = PassRequest(index, after, self.version, self.digest, changefeed.commits_after(after) or ())
-        return PlannedPass(request, {feed.scope.digest: feed.scope for feed in feeds}, feeds)
+        recent = self._changefeed.commits_after(after) or ()
+        seconds = MAX_SECONDS if is_slow else self._catch_up_seconds
+        request = PassRequest(FilterIndex(feeds[0].scope.contract), after, self.version, self.digest, recent, seconds)
+        return PlannedPass(request, {feed.scope.digest: feed.scope for feed in feeds}, feeds, is_slow)
+
+    def _waiting(self, is_slow: bool) -> dict[ScopedFeed, None]:
+        return self._far_behind if is_slow else self._catching_up
 
     def _plan_for_followers(self) -> PlannedPass:
         changefeed = self._changefeed
@@ -240,9 +268,15 @@ class ScopedFeeds:
 
     def deliver(self, planned: PlannedPass, result: FilteredCommits, memory: ResultMemory) -> None:
         if planned.feeds is not None:
-            for feed in self._catching_up.intersection(planned.feeds):
-                self._catching_up.remove(feed)
-                if feed.receive(result, memory):
+            for feed in self._still_waiting(planned):
+                del self._waiting(planned.is_slow)[feed]
+                if result.is_out_of_time and feed.filtered < result.first_cursor and not planned.is_slow:
+                    self._far_behind[feed] = None
+                elif not feed.receive(result, memory):
+                    continue
+                elif planned.is_slow:  # the followers may be further by now, or in the middle of a pass
+                    self.catch_up(feed)
+                else:
                     self._follow(feed)
             return
         concerned = self._following if result.first_cursor else self._impatient & self._following
@@ -258,11 +292,16 @@ class ScopedFeeds:
                 self.remove(feed)
 
     def fail(self, planned: PlannedPass, problem: ShareliteError) -> None:
-        for feed in list(self._following if planned.feeds is None else self._catching_up.intersection(planned.feeds)):
+        for feed in self._still_waiting(planned):
             feed.fail(problem)
 
+    def _still_waiting(self, planned: PlannedPass) -> list[ScopedFeed]:
+        if planned.feeds is None:
+            return list(self._following)
+        return [feed for feed in planned.feeds if feed in self._waiting(planned.is_slow)]
+
     def _follow(self, feed: ScopedFeed) -> None:
-        self._catching_up.discard(feed)
+        self._catching_up.pop(feed, None)
         self._is_indexed = self._is_indexed and feed.scope.digest in self._by_scope
         self._following.add(feed)
         self._by_scope.setdefault(feed.scope.digest, set()).add(feed)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import json
+import math
 import os
 import random
 from collections.abc import Iterator
@@ -23,8 +24,8 @@ from sharelite.schema.contract import Contract
 from sharelite.schema.roles.scope import bind_scope
 from sharelite.sync import wire_format
 from sharelite.sync.log.project_log import read_commits
-from sharelite.sync.scopes import commit_filter
-from sharelite.sync.scopes.scoped_feed import ResultMemory, ScopedFeed, ScopedFeeds
+from sharelite.sync.scopes import commit_filter, scoped_feed
+from sharelite.sync.scopes.scoped_feed import PlannedPass, ResultMemory, ScopedFeed, ScopedFeeds
 from sharelite.sync.sessions.changefeed import Changefeed
 from tests.support.building_site import ROWS
 from tests.support.changing_site import (
@@ -51,12 +52,12 @@ CONTRACTOR = contractor("con", ["walls"], ["plans"])
 class Site:
     """A project whose passes run when a test says so. Its changefeed keeps only three commits in memory."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, catch_up_seconds: float = math.inf) -> None:
         self.pipeline = new_pipeline(folder, CHANGING_SITE)
         self.data = databases(folder).data("read")
         self.log = databases(folder).log_reader()
         self.changefeed = Changefeed(1, tail_commits=3)
-        self.feeds = ScopedFeeds(self.changefeed, lambda: None)
+        self.feeds = ScopedFeeds(self.changefeed, lambda: None, catch_up_seconds)
         self.memory = ByteBudget("memory", MEMORY, MEMORY)
         #: The rows by version.
         self.history: dict[int, Rows] = {}
@@ -83,12 +84,15 @@ class Site:
             return False
         if meanwhile is not None:
             meanwhile()
+        self.finish(planned, data)
+        return True
+
+    def finish(self, planned: PlannedPass, data: apsw.Connection | None = None) -> None:
         reservation = Reservation(self.memory, "")
         result = run_pass(planned, reservation, data or self.data, partial(read_commits, self.log, max_bytes=2000))
         memory = ResultMemory(reservation)
         self.feeds.deliver(planned, result, memory)
         memory.release()
-        return True
 
 
 class Store:
@@ -246,3 +250,31 @@ def test_a_pass_that_runs_out_of_memory_resets_only_older_cursors(site: Site) ->
     assert len(newer.catch_up()) == 1
     with pytest.raises(CursorGone):
         older.read()
+
+
+def test_followers_do_not_wait_for_a_long_catch_up(tmp_path: Path) -> None:  # P34, W25
+    with closing(Site(tmp_path, catch_up_seconds=0)) as site:
+        site.sql("UPDATE layer SET name='first' WHERE id='walls'")
+        follower = Store(site, CONTRACTOR)
+        late = Store(site, GUEST, 2)
+        site.run_pass()
+        slow = site.feeds.plan_slow()
+        assert slow is not None and not late.read()
+        site.sql("UPDATE layer SET name='second' WHERE id='walls'")
+        assert len(follower.catch_up()) == 1
+        site.finish(slow)
+        assert len(late.read()) == 1 and not site.feeds.is_following(late.feed)
+        site.run_pass()
+        assert (slow := site.feeds.plan_slow()) is not None
+        site.finish(slow)
+        assert len(late.catch_up()) == 1 and site.feeds.is_following(late.feed)
+
+
+def test_many_feeds_catch_up_in_several_passes(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:  # W25
+    monkeypatch.setattr(scoped_feed, "MAX_DELIVERIES", 4)
+    site.sql("UPDATE layer SET name='first' WHERE id='walls'")
+    site.sql("UPDATE layer SET name='second' WHERE id='walls'")
+    stores = [Store(site, GUEST, 2) for _ in range(3)]
+    site.run_pass()
+    assert [len(store.read()) for store in stores] == [2, 2, 0]
+    assert len(stores[2].catch_up()) == 2
