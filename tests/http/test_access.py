@@ -171,7 +171,7 @@ TABLE = [
 
     #     none bad  pub  othr crea read part hide edit own  mrea mown lrea ledi adm
     Case("401  401  401  404  404  403  ok   ok   ok   ok   403  ok   403  ok   ok", f"POST {P}/mutations", NOTE),
-    Case("401  401  401  404  404  403  403  403  ok   ok   403  ok   403  ok   ok", f"POST {P}/mutations", TASK),
+    Case("401  401  401  404  404  403  403  422  ok   ok   403  ok   403  ok   ok", f"POST {P}/mutations", TASK),
     Case("401  401  401  404  404  403  403  403  ok   ok   403  ok   403  ok   ok", f"POST {P}/csv?table=note",
          b"text\nHarbour\n"),
     Case("401  401  ok   404  404  ok   ok   403  ok   ok   ok   ok   ok   ok   ok", f"POST {P}/sql", READ),
@@ -256,7 +256,7 @@ TABLE = [
     #     none bad  pub  othr crea read part hide edit own  mrea mown lrea ledi adm
     Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "live hello"),
     Case("401  401  403  404  404  403  ok   ok   ok   ok   403  ok   403  ok   ok", "live push", NOTE),
-    Case("401  401  403  404  404  403  403  403  ok   ok   403  ok   403  ok   ok", "live push", TASK),
+    Case("401  401  403  404  404  403  403  422  ok   ok   403  ok   403  ok   ok", "live push", TASK),
     Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "live presence",
          {"state": "at {unique}"}),
     Case("401  401  ok   404  404  ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "live signal",
@@ -293,6 +293,7 @@ STATUSES = {
     "unauthenticated": "401",
     "forbidden": "403",
     "not_found": "404",
+    "invalid": "422",
     "foreign_client": "403",
 }
 
