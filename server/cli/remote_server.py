@@ -221,7 +221,8 @@ def _error_text(response: httpx.Response) -> str:
     """The message of an error response, and its validation errors."""
     try:
         error = response.json()["error"]
-        return "\n  ".join([error["message"], *map(error_line, error["errors"])])
+        lines = [line for line in map(error_line, error["errors"]) if line != error["message"]]
+        return "\n  ".join([error["message"], *lines])
     except (ValueError, KeyError, TypeError):
         if response.status_code == httpx.codes.REQUEST_ENTITY_TOO_LARGE:  # the server's own 413 has a JSON body
             size = len(response.request.content)
