@@ -43,6 +43,9 @@ class ContractErrors:
         similar = get_close_matches(word, words, 1) if is_affordable else []
         self.add(pointer, f"`{word}` is not {what}" + (f"; did you mean `{similar[0]}`?" if similar else ""))
 
+    def has_errors_below(self, pointer: str) -> bool:
+        return any(each.startswith(f"{pointer}/") for each, _ in self._errors)
+
     def __bool__(self) -> bool:
         return bool(self._errors)
 

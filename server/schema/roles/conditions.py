@@ -171,10 +171,24 @@ def parameter_name(value: Any) -> str | None:
     return value[1:]
 
 
-def parameter_names(condition: Condition) -> set[str]:
-    """The parameters that a condition uses, including `user`."""
-    values: list[Any] = []
-    for term in (term for clause in condition for term in clause if term.reference is None):
-        value = term.value
-        values += value.values() if isinstance(value, dict) else value if isinstance(value, list) else [value]
+def term_parameters(term: Term) -> set[str]:
+    """The parameters that a term uses, including `user`."""
+    if term.reference is not None:
+        return set()
+    value = term.value
+    values = value.values() if isinstance(value, dict) else value if isinstance(value, list) else [value]
     return {name for value in values if (name := parameter_name(value)) is not None}
+
+
+def parameter_problem(term: Term, value: Any) -> str | None:
+    """Why a term cannot use this value of one of its parameters, or None if it can."""
+    try:
+        if isinstance(term.value, dict):
+            # An empty list is the usual way to grant no rows.
+            if value != []:
+                _limit(term.column, value, False)
+        else:
+            compare(term.column, value, None)
+    except InvalidValue as problem:
+        return str(problem)
+    return None

@@ -12,7 +12,7 @@ from ...common.names import RESERVED_ROLES, is_role_name
 from ..contract_errors import ContractErrors, join
 from ..contract_table import ROWID, Table
 from ..tables.table_layout import is_updates_table
-from .conditions import ALWAYS, NEVER, READABLE, Condition, ConditionReader, Term, parameter_names
+from .conditions import ALWAYS, NEVER, READABLE, Condition, ConditionReader, Term, term_parameters
 
 MAX_ROLES = 100
 #: Terms in all conditions of a role.
@@ -62,8 +62,11 @@ class RoleRules:
     @cached_property
     def parameters(self) -> frozenset[str]:
         """The names of the parameters that a grant of this role should have."""
-        conditions = [each for rule in self.rules.values() for each in (rule.read, rule.write or NEVER)]
-        return frozenset(name for each in conditions for name in parameter_names(each)) - {"user"}
+        return frozenset(name for term in self.terms for name in term_parameters(term)) - {"user"}
+
+    @property
+    def terms(self) -> Iterator[Term]:
+        return _terms(each for rule in self.rules.values() for each in (rule.read, rule.write or NEVER))
 
 
 def read_roles(roles: Any, tables: Mapping[str, Table], errors: ContractErrors) -> dict[str, RoleRules]:
@@ -115,10 +118,19 @@ class _RoleReader:
             if (rule := self._rule(table)) is not None:
                 self._rules[table.name] = rule
             elif self._role.get(table.name, {}).keys() - {"read"} or self._role.get(table.name, {}).get("read"):
-                self._errors.add(join(self._pointer, table.name), "has no effect: the role cannot read this table")
+                self._report_unreadable(table)
         for name, rule in self._rules.items():
             self._check_rule(self._tables[name], rule)
         return self._rules
+
+    def _report_unreadable(self, table: Table) -> None:
+        where = join(self._pointer, table.name)
+        if self._errors.has_errors_below(where):  # an invalid `read` is the cause, and is reported already
+            return
+        advice = (
+            "add `read`" if table.parent is None else f"it needs `read` for {table.parent}, without hiding this list"
+        )
+        self._errors.add(where, f"has no effect: the role cannot read this table; {advice}")
 
     def _check_names(self) -> None:
         names = {name for name in self._tables if not is_updates_table(name)}

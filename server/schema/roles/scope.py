@@ -16,7 +16,17 @@ from ..contract import Contract
 from ..contract_errors import ContractErrors, join
 from ..contract_table import ForeignKey, Table
 from ..tables.table_layout import is_updates_table
-from .conditions import ALWAYS, NEVER, Condition, ConditionReader, Parameters, compare, parameter_name
+from .conditions import (
+    ALWAYS,
+    NEVER,
+    Condition,
+    ConditionReader,
+    Parameters,
+    compare,
+    parameter_name,
+    parameter_problem,
+    term_parameters,
+)
 from .role_rules import MAX_TABLES, TOO_MANY_TABLES, Rule, dependency_order, read_role
 from .row_filter import RefersTo, RowFilter, Test
 
@@ -131,8 +141,8 @@ def is_visible_reference(table: str, link: ForeignKey, visible: Mapping[str, Rul
 
 
 def check_granted_role(contract: Contract, role: GrantedRole) -> None:
-    """Raise BadRequest if a role that is not built in cannot work, or lacks a parameter. Only for callers who may read
-    the whole contract."""
+    """Raise BadRequest if a role that is not built in cannot work, or if a parameter is missing or has the wrong
+    type. Only for callers who may read the whole contract."""
     errors = ContractErrors(suggestions=1)
     rules = contract.roles.get(role.name)
     if role.rules is not None:
@@ -146,6 +156,10 @@ def check_granted_role(contract: Contract, role: GrantedRole) -> None:
         errors.add(
             join("/parameters", name), f"the role {role.name} needs this parameter; an empty list grants no rows"
         )
+    for name in sorted(rules.parameters & given.keys()):
+        problems = [parameter_problem(term, given[name]) for term in rules.terms if name in term_parameters(term)]
+        if problems[0] is not None and all(problems):
+            errors.add(join("/parameters", name), problems[0])
     _raise_as_bad_request(errors)
 
 

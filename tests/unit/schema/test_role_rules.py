@@ -154,3 +154,9 @@ def test_a_rule_that_cannot_work_is_rejected_with_its_place(role: Any, pointer: 
 def test_the_names_of_built_in_roles_are_reserved() -> None:  # P29
     with pytest.raises(ContractInvalid, match="/x-access/editor: .* reserved"):
         Contract.parse(SITE | {"x-access": {"editor": {}}})
+
+
+def test_a_typo_in_a_condition_is_reported_once() -> None:  # P29
+    with pytest.raises(ContractInvalid) as raised:
+        Contract.parse({"properties": SITE["properties"], "x-access": {"r": {"element": {"read": {"layr": "a"}}}}})
+    assert [each.pointer for each in raised.value.errors] == ["/x-access/r/element/read/layr"]
