@@ -1,9 +1,10 @@
-"""Finds rules in `x-access` that are valid, but will reject edits or load slowly."""
+"""Finds rules in `x-access` that are valid, but look misspelled, will reject edits or load slowly."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import closing
+from difflib import get_close_matches
 
 import apsw
 from apsw.ext import query_info
@@ -15,6 +16,7 @@ from ..contract_errors import join
 from ..contract_table import Table
 from ..tables.table_ddl import create_steps
 from ..tables.table_layout import CROSS_PROPERTY_KEYWORDS
+from .conditions import READABLE, Term, term_parameters
 from .role_rules import Rule
 
 WRITES = (apsw.SQLITE_INSERT, apsw.SQLITE_UPDATE, apsw.SQLITE_DELETE)
@@ -22,11 +24,12 @@ WRITES = (apsw.SQLITE_INSERT, apsw.SQLITE_UPDATE, apsw.SQLITE_DELETE)
 
 def role_warnings(contract: Contract) -> list[ValidationError]:
     """The warnings for all roles of a contract, each with the pointer of its rule."""
-    warnings: list[ValidationError] = []
+    warnings = list(_misspelled_keyword(contract))
     with closing(apsw.Connection(":memory:")) as tables:
         for step in create_steps(contract) if contract.triggers and contract.roles else ():
             tables.execute(step)
         for name, role in contract.roles.items():
+            warnings += [each for term in role.terms for each in _misspelled_values(term)]
             warnings += _RoleReview(contract, name, role.rules, tables).warnings()
     return list(dict.fromkeys(warnings))
 
@@ -108,6 +111,25 @@ class _RoleReview:
             return False
         rule = self._rules[table]
         return column not in rule.hidden and (rule.changeable is None or column in rule.changeable)
+
+
+def _misspelled_keyword(contract: Contract) -> Iterator[ValidationError]:
+    """Any keyword that begins with `x-` is valid, so a typo would silently leave the contract without roles."""
+    for keyword in contract.document if "x-access" not in contract.document else ():
+        if get_close_matches(keyword.lower(), ["x-access"], cutoff=0.8):
+            yield ValidationError(f"`{keyword}` is ignored; did you mean `x-access`?", pointer=join("", keyword))
+
+
+def _misspelled_values(term: Term) -> Iterator[ValidationError]:
+    """A misspelled `$readable` or `$user` is a valid parameter or text, which matches no row."""
+    for name in sorted(term_parameters(term) - {"user"}):
+        is_user = name.lower().replace("_", "") in ("user", "userid")
+        if is_user or get_close_matches(name.lower(), ["readable"], cutoff=0.85):
+            meant = "$user" if is_user else READABLE
+            message = f"`${name}` is a parameter that each grant must set; did you mean `{meant}`?"
+            yield ValidationError(message, pointer=term.pointer)
+    if term.value == "readable":
+        yield ValidationError(f"this matches the text 'readable'; did you mean `{READABLE}`?", pointer=term.pointer)
 
 
 def _initial_values(table: Table, rule: Rule) -> Iterator[str]:

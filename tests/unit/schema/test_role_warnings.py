@@ -59,3 +59,15 @@ def test_a_condition_beside_a_hidden_property_is_reported() -> None:
     assert warnings(UPDATES_TEXT, note) == [
         "/x-access/clerk/note: if `dependentRequired` of note depends on stamp, rejections can reveal it"
     ]
+
+
+def test_misspelled_special_values_are_reported() -> None:
+    for value, meant in (("$readible", "$readable"), ("readable", "$readable"), ("$userId", "$user")):
+        [found] = warnings({"read": {"id": value}})
+        assert found.startswith("/x-access/clerk/note/read/id: ") and found.endswith(f"did you mean `{meant}`?")
+    assert warnings({"read": {"id": ["$users", "$readers", "user"]}}) == []
+
+
+def test_a_misspelled_x_access_is_reported() -> None:
+    document = {"properties": {"note": table({})}, "x-acess": {}, "x-assets": {}}
+    assert [each.pointer for each in role_warnings(Contract.parse(document))] == ["/x-acess"]
