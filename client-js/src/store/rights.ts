@@ -105,7 +105,8 @@ export class Rights {
     if (op !== 'i' && !this.meets(write, this.cells(table, key, before), mayHaveExisted))
       return refuse(`${role} may not write ${name}`);
     const after = op === 'd' ? undefined : this.cells(table, key, current);
-    if (after && !this.isWritable(rule!, after)) return refuse(`${role} may not write ${name} with these values`);
+    if (after && !this.isWritable(rule!, after))
+      return refuse(`${role} may not write ${name} with these values${this.advice(rule!, after)}`);
     const removed = (op === 'i' ? [] : this.referencesOutside(table, key, before)).find(
       ({ columns, target }) => !changedTables.has(target) && (now === null || columns.some((column) => column in now)),
     );
@@ -138,6 +139,18 @@ export class Rights {
   private isWritable({ read, write }: WriteRule, cells: Cells): boolean {
     const mayExist = (): boolean => this.hasSelection;
     return this.meets(read, cells, mayExist) && this.meets(write, cells, mayExist);
+  }
+
+  /** Names the properties that fail a condition, such as an author that was left out. */
+  private advice({ read, write }: WriteRule, cells: Cells): string {
+    const mayExist = (): boolean => this.hasSelection;
+    const columns = [read, write]
+      .filter((condition) => !this.meets(condition, cells, mayExist))
+      .flat(2)
+      .filter((test) => !this.passes(test, cells, mayExist))
+      .flatMap((test) => ('column' in test ? [test.column] : test.columns))
+      .filter((column) => !column.startsWith('_'));
+    return columns.length === 0 ? '' : `; check ${[...new Set(columns)].join(', ')}`;
   }
 
   private meets(condition: RuleCondition, cells: Cells, mayExist: MayExist): boolean {

@@ -93,6 +93,13 @@ describe.each(ENGINES)('the rights of a role on $name', (engine) => {
     expect(store.canWrite('wall')).toBe(true);
   });
 
+  it('name the property that a rejected row must correct (S4)', async () => {
+    const { store } = await storeOf('eva');
+    expect(() => store.transact((t) => t.insert('comment', { id: 'n', text: 'no author' }))).toThrow(
+      'the role painter may not write comment ["n"] with these values; check author',
+    );
+  });
+
   it('are known before `welcome`, and apply to drafts and their forms (S4, G4)', async () => {
     const { server, store } = await storeOf('eva');
     const early = await openStoreOn(
