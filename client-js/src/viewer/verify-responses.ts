@@ -105,7 +105,7 @@ export class SnapshotResponses {
     if (tag === undefined)
       throw this.error(
         'unreadable',
-        'this page cannot read ETag or Last-Modified, which tell versions apart; expose one with CORS',
+        'this page cannot read ETag or Last-Modified, which tell versions apart; send one, and expose it with CORS',
       );
     this.tag ??= tag;
     if (strong(tag) !== strong(this.tag))
