@@ -75,7 +75,7 @@ async def do_the_worst(port: int, workspace: str) -> list[asyncio.Task[None]]:
         writers.append(Writer(await connect(port, project, client, token_for(workspace)), client, values))
     for writer in writers:
         writer.more(1)
-    steps = [partial(_type, project) for project in texts]
+    steps: list[Callable[[httpx.AsyncClient], Awaitable[None]]] = [partial(_type, project) for project in texts]
     steps += [partial(_read, project) for project in projects[:READERS]]
     steps += [partial(_import, workspace, _database())] * IMPORTERS
     steps += [partial(_list, workspace)] * LISTERS + [_name_other_workspaces] * STRANGERS

@@ -71,7 +71,7 @@ class Visitor:
 
     def stored_with(self, text: str) -> str:
         """All that is stored on the device, as soon as it contains this text."""
-        return wait_for(lambda: stored if text in (stored := self.page.evaluate(STORED) or "") else None)
+        return str(wait_for(lambda: stored if text in (stored := self.page.evaluate(STORED) or "") else None))
 
 
 @pytest.fixture

@@ -81,9 +81,11 @@ def assert_presence_and_signals_have_the_name(one: ServerThread, other: ServerTh
     with one.open(project, "ada:acme:owner") as ada, other.open(project, "bob:acme:reader") as bob:
         assert bob.welcome["name"] == "Bob"
         bob.send("presence", state={}, name="Forged")
-        assert ada.receive()["users"] == {bob.client: {"user": "bob", "role": "reader", "name": "Bob"}}
+        assert ada.receive()["users"] == {
+            bob.client: {"user": "bob", "role": "reader", "can_edit": False, "name": "Bob"}
+        }
         bob.send("signal", topic="wave", data=1, by={"name": "Forged"})
-        assert ada.receive()["by"] == {"user": "bob", "role": "reader", "name": "Bob"}
+        assert ada.receive()["by"] == {"user": "bob", "role": "reader", "can_edit": False, "name": "Bob"}
 
 
 def test_presence_and_signals_have_the_name(server: ServerThread) -> None:  # H18

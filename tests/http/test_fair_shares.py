@@ -93,7 +93,7 @@ def test_strangers_do_not_use_the_turns_of_a_workspace(tmp_path: Path, path: str
         flood = [asyncio.create_task(server.send("mallory", each)) for each in paths]
 
         members = server.send(ADA, f"projects/{project}"), server.send(ADA, "workspaces/acme/projects?limit=0")
-        assert await asyncio.gather(*members) == [200, 400]
+        assert list(await asyncio.gather(*members)) == [200, 400]
 
         assert sum(request.done() for request in flood) < FLOOD / 2
         assert min(await asyncio.gather(*flood)) >= 400

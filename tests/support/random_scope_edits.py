@@ -42,7 +42,7 @@ CLAIMS: dict[str, Any] = {
 SELECTION = {"element": {"storey": "S1"}, "comment": {"element": "$readable"}, "folder": {"name": ["a", None]}}
 #: User and selection.
 GRANTS: list[tuple[str, Any]] = [("con", None), ("fay", None), ("gus", None), ("con", SELECTION), ("ed", SELECTION)]
-KEYS = {
+KEYS: dict[str, list[tuple[Any, ...]]] = {
     "layer": [(f"l{n}",) for n in range(4)],
     "element": [(f"e{n}",) for n in range(10)],
     "element.checks": [(f"e{n}", f"k{item}") for n in range(10) for item in range(4)],

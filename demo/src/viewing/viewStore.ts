@@ -64,6 +64,9 @@ export class ViewStore implements UntypedStore {
   canWrite(): boolean {
     return false;
   }
+  select(): Promise<void> {
+    return Promise.resolve(); // a viewer reads only the rows that it shows
+  }
   transact(): Sent {
     return readOnly();
   }

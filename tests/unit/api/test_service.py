@@ -41,8 +41,8 @@ WRITES: list[Action] = [
     lambda access: access.mutate(Mutation("eve", Edit(()))),
     lambda access: access.import_csv(b"id\na\n", CsvOptions("note")),
     lambda access: access.update(public=True),
-    lambda access: SharingAccess(access).put_member("eve", "owner", None),
-    lambda access: SharingAccess(access).create_link("editor", None),
+    lambda access: SharingAccess(access).put_member("eve", "owner", {}, None),
+    lambda access: SharingAccess(access).create_link("editor", {}, None),
     lambda access: access.delete(),
     lambda access: SqlAccess(access).run(SqlRequest((Statement("DELETE FROM note"),))),
     lambda access: HistoryAccess(access).name_version("mine", None),
@@ -72,7 +72,7 @@ def test_a_reader_who_has_found_a_project_cannot_change_it(tmp_path: Path) -> No
 def test_each_action_needs_the_rights_of_its_moment(tmp_path: Path) -> None:  # P9
     async def scenario(app: Sharelite) -> None:
         sharing = SharingAccess(await find(app, Identity("ann", admin=True)))
-        await sharing.put_member("eve", "owner", None)
+        await sharing.put_member("eve", "owner", {}, None)
         access = await find(app, Identity("eve"))
         await sharing.remove_member("eve")
         await expect(NotFound, access, READS + WRITES)

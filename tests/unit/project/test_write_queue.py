@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import apsw
@@ -186,8 +187,9 @@ def test_cancelling_the_caller_does_not_cancel_an_upgrade(tmp_path: Path) -> Non
 
 def queue_without_project() -> WriteQueue:
     missing: Any = None
+    workers: Any = SimpleNamespace(limits=Limits())
     return WriteQueue(
-        missing, missing, missing, missing, missing, Reservation(ByteBudget("memory", 1, 1), ""), NoReplication()
+        missing, missing, missing, workers, missing, Reservation(ByteBudget("memory", 1, 1), ""), NoReplication()
     )
 
 

@@ -96,7 +96,7 @@ def test_nested_lists_and_shared_texts_follow_what_may_be_changed_in_their_row()
     inspector = scope_of("inspector")
     assert inspector.is_whole
     assert [name for name, each in inspector.tables.items() if each.can_write] == ["element", "element.checks"]
-    assert inspector.tables["element"].changeable == {"status"}
+    assert inspector.tables["element"].changeable == frozenset({"status"})
     assert keys(scope_of(CONTRACTOR), "element.checks", "writable") == ["level"]
     assert not scope_of("guest").tables["element.checks"].can_write
 

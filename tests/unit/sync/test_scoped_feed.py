@@ -110,7 +110,7 @@ class Store:
 
     def read(self) -> list[Any]:
         """Take what the feed has. Returns the commits."""
-        received = []
+        received: list[Any] = []
         while frame := self.feed.frame(self.cursor, self.site.changefeed.version):
             messages = [json.loads(text) for text in frame.texts]
             assert {(each["from"], each["to"]) for each in messages} == {(self.cursor, frame.cursor)}
