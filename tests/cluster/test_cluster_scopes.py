@@ -11,7 +11,6 @@ from tests.support.building_site import OWNER, create_site
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.scoped_sockets import check_convergence, open_scope
 from tests.support.tenants import Caller, login
-from tests.support.waiting import wait_for
 
 
 @pytest.fixture(scope="module")
@@ -27,8 +26,8 @@ def test_file_and_feed_give_the_rows_of_the_scope_on_every_node(cluster: InProce
 
 def test_the_content_of_presence_and_signals_stays_hidden_on_other_nodes(cluster: InProcessCluster) -> None:  # P36
     project = create_site(Caller(cluster["a"], OWNER))
-    for node in "bc":
-        wait_for(lambda node=node: Caller(cluster[node], "ed").status("GET", f"projects/{project}") == 200)  # type: ignore[misc]
+    for node in "bc":  # or the commit of the rows could arrive between the messages below
+        Caller(cluster[node], "ed").do("GET", f"projects/{project}?level=linearizable")
     with open_scope(cluster["b"], project, "gus") as guest, cluster["c"].open(project, "ed") as editor:
         editor.send("signal", topic="draft", data="secret")
         editor.send("presence", state="secret")
