@@ -6,6 +6,7 @@ import { sqliteWasm } from '../engine/sqlite-wasm.js';
 export interface DatabaseFile {
   /** Runs one statement. Throws if it is invalid or writes. */
   query(sql: string): { columns: string[]; rows: Value[][] };
+  /** Frees the memory of the database. */
   close(): void;
 }
 
