@@ -28,6 +28,7 @@ const out = new URL('../src/world/', import.meta.url);
 
 const rings = feature(world, land).features.flatMap(({ geometry }) => geometry.coordinates.flat());
 const shades = signedDistance(rings, WIDTH, HEIGHT, REACH).map((d) => Math.round((d / REACH + 1) * (STEPS / 2 - 0.5)));
+// Run `oxipng -o 3` on this file before you commit it: that saves 20 KB of the first load, without loss.
 fs.writeFileSync(new URL('land.png', out), grayPng(WIDTH, HEIGHT, shades, STEPS));
 
 const lines = mesh(world, countries, (a, b) => a !== b).coordinates.map((line) => simplify(line, TOLERANCE));
