@@ -106,7 +106,7 @@ class ProjectRoom:
         return ScopedFeed(self._passes.feeds, rights.scope, rights.for_client.user, cursor, wake)
 
     def update_rights(self) -> None:
-        """Update the rights of all clients, who may also see a change of presence."""
+        """Update the rights of all clients, and send the resulting changes of presence."""
         self._bound_contract = self.project.contract
         deadline = time.thread_time() + RIGHTS_SECONDS
         for connection in list(self.connections):

@@ -88,7 +88,7 @@ class Scope:
 
     @cached_property
     def role_digest(self) -> str:
-        """Like `digest`, without the selection: equal for users who may read the same."""
+        """Like `digest`, without the selection: equal for users with the same read rules."""
         return _digest([(table.readable, table.hidden) for table in self.tables.values()])
 
 
@@ -142,7 +142,7 @@ def is_visible_reference(table: str, link: ForeignKey, visible: Mapping[str, Rul
 
 def check_granted_role(contract: Contract, role: GrantedRole) -> None:
     """Raise BadRequest if a role that is not built in cannot work, or if a parameter is missing or has the wrong
-    type. Only for callers who may read the whole contract."""
+    type. The caller must have read access to the whole contract."""
     errors = ContractErrors(suggestions=1)
     rules = contract.roles.get(role.name)
     if role.rules is not None:
