@@ -82,7 +82,8 @@ def test_damage_that_only_the_backup_reads_does_not_stop_it(tmp_path: Path) -> N
 
     with with_backup(tmp_path) as server:
         wait_for_backup(open_backup(str(tmp_path / "kept")), id, versions[-1])
-        assert server.http.get("/readyz").json()["history_lost"] == [id]
+        # The backup can read the rebuilt log while the project is still being opened.
+        wait_for(lambda: server.http.get("/readyz").json().get("history_lost") == [id])
 
 
 def test_a_server_whose_catalog_has_lost_an_entry_can_be_restored(tmp_path: Path) -> None:  # A11
