@@ -269,9 +269,13 @@ class LogFollower(ABC):
                 self._turns[workspace] = projects
             self._ready.remove(project)
             self._workspace_runs[workspace] += 1
-            task = asyncio.create_task(self.run(project), context=Context())  # without the id of the request
+            task = asyncio.create_task(self._run_in_turn(project, workspace), context=Context())  # no request id
             self._running[project] = task, self._pending.pop(project)
             task.add_done_callback(partial(self._on_run_done, workspace, project))
+
+    async def _run_in_turn(self, project: str, workspace: str) -> float | None:
+        await self._catalog.scheduler.wait_for_turn(project, workspace)
+        return await self.run(project)
 
     def _has_room(self, workspace: str) -> bool:
         total = self._schedule.concurrency

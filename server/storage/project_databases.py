@@ -10,7 +10,7 @@ import shutil
 import tempfile
 import time
 from collections.abc import Collection, Iterator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -244,8 +244,11 @@ class ProjectDatabases:
 
     def size(self) -> int:
         """Size in bytes of data.db and its write-ahead log."""
-        wal = self.data_path.with_name(self.data_path.name + "-wal")
-        return sum(path.stat().st_size for path in (self.data_path, wal) if path.exists())
+        size = 0
+        for suffix in ("", "-wal"):
+            with suppress(FileNotFoundError):
+                size += os.path.getsize(f"{self.data_path}{suffix}")
+        return size
 
     def stored_bytes(self) -> int:
         """The size of rows and history: the used pages of both files, and the base of the log. Unlike the sizes of the

@@ -145,4 +145,5 @@ def limit_resources(size: int, seconds: float) -> None:
 
 
 def main() -> None:
+    system.lower_priority()
     serve(Transfer())

@@ -62,6 +62,11 @@ class RouteCall:
         root: str = self.request.scope.get("root_path", "")
         return root
 
+    async def wait_for_turn(self) -> None:
+        """Let other callers go first. Call this between the parts of long work on the event loop."""
+        share: FairShare = self.request.scope[SHARE]
+        await share.wait_for_turn()
+
     def created(self, path: str) -> None:
         """Respond with the status 201 and the path of what was created."""
         self.status = 201

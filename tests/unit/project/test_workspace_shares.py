@@ -13,7 +13,7 @@ import pytest
 from sharelite.common.errors import RateLimited, Unavailable
 from sharelite.config import Limits
 from sharelite.processes.budget import ByteBudget, SharedSlots, SharedThreads
-from sharelite.project.fairness import FairScheduler
+from sharelite.project.fairness import BUSY_COUNT, FairScheduler
 from sharelite.project.sql.queries import QueryProcesses
 from sharelite.project.sql.query_process import Source
 from sharelite.project.workers import Slots
@@ -31,6 +31,56 @@ def test_turns_of_the_event_loop() -> None:  # W25
         return list(done)
 
     assert len(asyncio.run(scenario())) < 10
+
+
+def with_busy(project: str, workspace: str, max_hold_seconds: float = 60.0) -> FairScheduler:
+    scheduler = FairScheduler(max_hold_seconds, period_seconds=60.0)
+    for _ in range(BUSY_COUNT):
+        scheduler.count_mutation(project, workspace)
+    return scheduler
+
+
+async def pass_several_times() -> None:
+    for _ in range(5):
+        await asyncio.sleep(0)
+
+
+@pytest.mark.parametrize(("busy", "quiet"), [("evil", "acme"), ("default", "default")])
+def test_a_busy_tenant_waits_while_a_quiet_one_writes(busy: str, quiet: str) -> None:  # W11, W25
+    async def scenario() -> None:
+        scheduler = with_busy("load", busy)
+        scheduler.count_mutation("plan", quiet)
+        held = [
+            asyncio.create_task(wait("load", busy)) for wait in (scheduler.wait_for_turn, scheduler.wait_while_held)
+        ]
+        await scheduler.wait_for_turn("other", "third")
+        await pass_several_times()
+        assert not any(task.done() for task in held)
+        scheduler.release("plan")
+        await asyncio.wait_for(asyncio.gather(*held), 30)
+
+    asyncio.run(scenario())
+
+
+def test_a_write_that_never_ends_does_not_stop_a_busy_tenant() -> None:  # W25
+    async def scenario() -> None:
+        scheduler = with_busy("load", "acme", max_hold_seconds=0.01)
+        for _ in range(10):
+            scheduler.count_mutation("slow", "evil")
+            await asyncio.wait_for(scheduler.wait_for_turn("load", "acme"), 30)
+
+    asyncio.run(scenario())
+
+
+def test_a_busy_workspace_cannot_hold_others_back_with_a_quiet_project() -> None:  # W25
+    async def scenario() -> None:
+        scheduler = with_busy("load", "evil")
+        for _ in range(BUSY_COUNT):
+            scheduler.run("load", list, "acme")
+        scheduler.count_mutation("quiet", "evil")
+        assert scheduler.count_message("acme", 1)
+
+    asyncio.run(scenario())
 
 
 def test_memory() -> None:  # W25

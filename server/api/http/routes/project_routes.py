@@ -25,8 +25,8 @@ from ..api_route import PROJECT, WORKSPACE, ProjectCall, RouteCall, RouteList, W
 from ..request_body import MutationId, PageSize, Version, VersionQuery
 
 logger = logging.getLogger(__name__)
-#: Projects whose details are read concurrently for a list.
-CONCURRENCY = 16
+#: Projects of a list whose details are read in one turn.
+PROJECTS_PER_TURN = 4
 #: A list of this many projects counts as one more request for the rate limit.
 PROJECTS_PER_REQUEST = 20
 routes = RouteList()
@@ -297,8 +297,9 @@ async def _find(call: RouteCall, workspace: WorkspaceAccess, name: str) -> Proje
 async def _list(call: RouteCall, listing: ProjectListing) -> ProjectList:
     call.server.charge(call.request, call.identity, len(listing.projects) / PROJECTS_PER_REQUEST)
     projects: list[ProjectInfo] = []
-    for start in range(0, len(listing.projects), CONCURRENCY):
-        part = listing.projects[start : start + CONCURRENCY]
+    for start in range(0, len(listing.projects), PROJECTS_PER_TURN):
+        part = listing.projects[start : start + PROJECTS_PER_TURN]
+        await call.wait_for_turn()
         projects += await asyncio.gather(*[_info(call, project) for project in part])
     return ProjectList(projects, listing.next)
 
