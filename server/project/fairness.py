@@ -22,6 +22,8 @@ BUSY_PERIOD_SECONDS = 0.25
 MAX_HOLD_SECONDS = 0.02
 #: A hold outlasts its batch by this long, for sending the answers.
 ANSWER_SECONDS = 0.001
+#: The server counts as contended for this long after a tenant has written next to another one.
+CONTENDED_SECONDS = 1.0
 
 
 class _Hold(NamedTuple):
@@ -55,6 +57,7 @@ class FairScheduler:
         self._hold: _Hold | None = None
         #: The earliest time for the next hold.
         self._next_hold = 0.0
+        self._contended_until = 0.0
 
     def run(self, project: str, step: Callable[[], object], workspace: str = DEFAULT_WORKSPACE) -> None:
         """Schedule `step` for a later pass."""
@@ -79,13 +82,14 @@ class FairScheduler:
         earlier = self._messages.get(workspace, 0)
         self._messages[workspace] = earlier + 1 + size // KIB
         self._load.add("", workspace)
-        return earlier < MESSAGES_PER_PASS and not self._is_held("", workspace)
+        return earlier < MESSAGES_PER_PASS and not self._is_slowed("", workspace)
 
     def count_mutation(self, project: str, workspace: str) -> None:
         """Hold busy tenants back until `release`, unless the project belongs to one."""
         self._load.add(project, workspace)
         if not self._load.busy or self._load.is_busy(project, workspace):
             return
+        self._contended_until = time.monotonic() + CONTENDED_SECONDS
         loop = asyncio.get_running_loop()
         if self._hold is None and loop.time() >= self._next_hold:
             timer = loop.call_later(self._max_hold_seconds, self._end_hold)
@@ -121,6 +125,10 @@ class FairScheduler:
     def _is_held(self, project: str, workspace: str) -> bool:
         return self._hold is not None and self._load.is_busy(project, workspace)
 
+    def _is_slowed(self, project: str, workspace: str) -> bool:
+        """Whether a tenant gets only one step in each pass. An edit needs several passes before its batch runs."""
+        return self._load.is_busy(project, workspace) and time.monotonic() < self._contended_until
+
     def _schedule(self) -> None:
         if not self._scheduled:
             self._scheduled = True
@@ -140,6 +148,8 @@ class FairScheduler:
                 if projects:
                     self._waiting[workspace] = projects
                 step()
+                if self._is_slowed(project, workspace):
+                    break
         finally:  # after everything that the steps have scheduled
             self._scheduled = False
             if self._next_queue() is not None:

@@ -62,6 +62,16 @@ def test_a_busy_tenant_waits_while_a_quiet_one_writes(busy: str, quiet: str) -> 
     asyncio.run(scenario())
 
 
+def test_a_busy_workspace_needs_a_turn_for_each_message_while_others_write() -> None:  # W25
+    async def scenario() -> None:
+        scheduler = with_busy("load", "evil", max_hold_seconds=0)
+        assert scheduler.count_message("evil", 1)
+        scheduler.count_mutation("plan", "acme")
+        assert not scheduler.count_message("evil", 1) and scheduler.count_message("acme", 1)
+
+    asyncio.run(scenario())
+
+
 def test_a_write_that_never_ends_does_not_stop_a_busy_tenant() -> None:  # W25
     async def scenario() -> None:
         scheduler = with_busy("load", "acme", max_hold_seconds=0.01)
