@@ -145,5 +145,4 @@ def limit_resources(size: int, seconds: float) -> None:
 
 
 def main() -> None:
-    system.lower_priority()
     serve(Transfer())

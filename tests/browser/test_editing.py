@@ -80,7 +80,7 @@ def test_a_draft_that_cannot_be_saved_is_kept(ada: Scene, demo: RunningServer) -
     chosen.select_option("brief")
     ada.wait_for_version(remote_edit(demo, ["d", "layer", ["brief"]]))
     ada.find("save").click()
-    ada.find("toast").filter(has_text="names a layer that does not exist").wait_for()
+    ada.find("toast").filter(has_text="refers to a row of layer that does not exist").wait_for()
     ada.find("session").wait_for()
     ada.find("cancel").click()
     ada.find("edit").wait_for()

@@ -100,7 +100,7 @@ export class References {
         this.exists(reference.target, reference.targetColumns, values)
       )
         continue;
-      const problem = `${reference.columns.join(', ')} names a ${reference.target} that does not exist`;
+      const problem = `${reference.columns.join(', ')} refers to a row of ${reference.target} that does not exist`;
       throw new CannotApply('reference', `${name} ${keyText(key)}: ${problem}`, name, key);
     }
   }

@@ -164,7 +164,7 @@ describe.each(ENGINES)('the core on $name', (engine) => {
     const { core } = setUp();
     const link: Operation = ['i', 'link', [1], { target: 'n' }];
     expect(() => core.edit((writer) => writer.apply(link))).toThrow(
-      'link [1]: target names a node that does not exist',
+      'link [1]: target refers to a row of node that does not exist',
     );
     expect(core.edit((writer) => writer.applyAll([link, ['i', 'node', ['n'], {}]])).changes).toHaveLength(2);
     const rename = (): unknown => core.edit((writer) => writer.sql("UPDATE node SET id='z' WHERE id='a'"));
