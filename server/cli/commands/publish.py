@@ -86,11 +86,6 @@ def publish(
     if role is None and parameters:
         raise click.UsageError("--set needs --role")
     granted = None if role is None else role_from_options(role, parameters)
-    if viewer:
-        files = Files()
-        files.make_folder(folder / "client")
-        for name in VIEWER:
-            files.write(folder / "client" / name, (STATIC / "client" / name).read_bytes())
     if data is None:
         with RemoteServer(url, token) as server:
             if granted is None:
@@ -99,6 +94,11 @@ def publish(
                 _role_from_server(server, project, folder, granted)
     else:
         asyncio.run(_from_data(data, project, folder, granted))
+    if viewer:
+        files = Files()
+        files.make_folder(folder / "client")
+        for name in VIEWER:
+            files.write(folder / "client" / name, (STATIC / "client" / name).read_bytes())
 
 
 def _from_server(server: RemoteServer, project: str, folder: Path) -> None:
