@@ -108,7 +108,7 @@ def compare(column: Column, value: Any, parameters: Parameters | None) -> OneOf 
     texts are constants, as they are in the value of a parameter. Raises InvalidValue for invalid constants."""
     if parameters is not None and (name := parameter_name(value)) is not None:
         try:
-            return compare(column, parameters.get(name, []), None)
+            return _compare_parameter(column, parameters.get(name, []))
         except InvalidValue:
             return OneOf(column.name, frozenset())
     if isinstance(value, dict):
@@ -125,6 +125,13 @@ def compare(column: Column, value: Any, parameters: Parameters | None) -> OneOf 
             if cell is not None and cell == column.default:
                 cells.add(None)
     return OneOf(column.name, frozenset(cells))
+
+
+def _compare_parameter(column: Column, value: Any) -> OneOf | InRange:
+    """A login easily writes null for "none", which must not grant all rows without a value."""
+    if value is None or (isinstance(value, list) and None in value):
+        raise InvalidValue("a parameter cannot be null; for no rows, use an empty list")
+    return compare(column, value, None)
 
 
 def _range(column: Column, limits: Mapping[str, Any], parameters: Parameters | None) -> OneOf | InRange:
@@ -188,7 +195,7 @@ def parameter_problem(term: Term, value: Any) -> str | None:
             if value != []:
                 _limit(term.column, value, False)
         else:
-            compare(term.column, value, None)
+            _compare_parameter(term.column, value)
     except InvalidValue as problem:
         return str(problem)
     return None

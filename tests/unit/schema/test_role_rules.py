@@ -52,6 +52,12 @@ def test_a_parameter_that_is_missing_or_does_not_fit_matches_nothing(layers: Any
     assert keys(scope_of(claim, user="walls"), "element") == []
 
 
+@pytest.mark.parametrize("layers", [None, [None]])
+def test_a_null_parameter_does_not_match_the_rows_without_a_value(layers: Any) -> None:  # P26
+    scope = scope_of({"role": "contractor", "layers": layers})
+    assert keys(scope, "element", stored=[("element", {"id": "loose"})]) == []
+
+
 def test_a_subtree_can_be_deep_and_a_cycle_is_not_in_it() -> None:
     chain: list[tuple[str, Row]] = [("folder", {"id": "plans"})]
     chain += [("folder", {"id": f"f{depth}", "parent": f"f{depth - 1}" if depth else "plans"}) for depth in range(1500)]
