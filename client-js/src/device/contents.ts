@@ -187,15 +187,20 @@ export class Contents {
     this.commits = [];
   }
 
-  /** Drops what was read under other rights. Drafts keep the values that the user has entered. */
-  private dropUnreadable(): void {
+  /** Drafts keep the values that the user has entered. */
+  dropOldValues(isKept = (_: DraftRecord) => false): void {
     const { readable } = this;
-    if (this.snapshot?.scope.readable !== readable) this.dropRows();
     for (const [id, record] of this.drafts) {
       const { draft } = record;
-      if (record.readable === readable || draft.changes === undefined) continue;
+      if (isKept(record) || draft.changes === undefined) continue;
       this.drafts.set(id, { ...record, readable, draft: { ...draft, changes: draft.changes.map(withoutOldValues) } });
     }
+  }
+
+  /** Drops what was read under other rights. */
+  private dropUnreadable(): void {
+    if (this.snapshot?.scope.readable !== this.readable) this.dropRows();
+    this.dropOldValues(({ readable }) => readable === this.readable);
   }
 
   /** The newest one of the epoch and the scope that were stored last. The names of files are ascending. */

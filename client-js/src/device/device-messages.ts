@@ -25,6 +25,8 @@ export type ToDeviceWorker =
   | { type: 'snapshot'; snapshot: Omit<SnapshotFile, 'file' | 'crc'>; bytes: Uint8Array<ArrayBuffer> }
   /** Deletes the project, but not the user's edits. */
   | { type: 'drop rows' }
+  /** The user has lost access: drafts also lose the values that came from the server. */
+  | { type: 'denied' }
   /** The user has deleted the copy: from now on, this window stores nothing. */
   | { type: 'delete copy' }
   | { type: 'close' };

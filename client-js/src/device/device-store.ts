@@ -96,6 +96,9 @@ export class DeviceStore {
         return this.storeSnapshot(message.snapshot, message.bytes);
       case 'steps':
         return this.storeSteps(message.steps);
+      case 'denied':
+        this.contents.dropOldValues();
+        return this.makeRoom();
       case 'drop rows':
         return this.makeRoom();
       case 'delete copy':

@@ -281,7 +281,7 @@ export class Device implements RowSource, Journal {
       if (connection === 'closed') this.close();
       if (connection !== 'offline') return;
       // The user may not read the project any more.
-      if (error !== denied && DENIED_CODES.includes(error?.code ?? '')) this.copy.port.send({ type: 'drop rows' });
+      if (error !== denied && DENIED_CODES.includes(error?.code ?? '')) this.copy.port.send({ type: 'denied' });
       denied = error;
       if (pending > 0 && !isPersistenceRequested) void globalThis.navigator?.storage?.persist?.();
       isPersistenceRequested ||= pending > 0;

@@ -73,6 +73,10 @@ export class Site {
     await this.asOwner('PUT', `/projects/${this.project}/members/con`, { role: 'contractor', parameters: { layers } });
   }
 
+  async revoke(): Promise<void> {
+    await this.asOwner('DELETE', `/projects/${this.project}/members/con`, undefined);
+  }
+
   /** A window of the contractor's device. */
   async open(options: Partial<OpenOptions> = {}): Promise<SiteWindow> {
     const { kill, freeze, ...window } = this.device.window((url) => this.connect(url));

@@ -135,6 +135,15 @@ describe('other rights', () => {
     },
   );
 
+  it('leave only what was entered in a draft, if the user loses all access (B18)', async () => {
+    const { store } = await site.open();
+    store.draft([], { name: 'panel' }).set('element/pipe/note', 'my draft');
+    await stored('my draft');
+    await site.revoke();
+    await expect.poll(() => site.filesWith(OF_PIPES), SOON).toEqual([]);
+    await stored('my draft');
+  });
+
   it('remove the log of a window that ends before it learns of them (B18)', async () => {
     const { store } = await site.open();
     const frozen = await site.open();
