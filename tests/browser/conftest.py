@@ -15,6 +15,8 @@ from scripts.browser import FLAGS, find
 from tests.support.scene_editor import Scene
 from tests.support.server_process import RunningServer
 
+#: Pages from this name do not count as HTTPS.
+INSECURE_HOST = "--host-resolver-rules=MAP app.example 127.0.0.1"
 ENGINES = ("sqlite-wasm", "sqljs")
 #: Two or more windows take minutes with software rendering, so only the long run tries them with sql.js.
 #: Normal runs cover that engine in test_hello_example, test_dropped_files and test_console_import.
@@ -29,7 +31,7 @@ def chromium() -> Iterator[Browser]:
     path = find()
     assert path, "no browser: `make test` finds or installs one"
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=path, args=list(FLAGS))
+        browser = playwright.chromium.launch(executable_path=path, args=[*FLAGS, INSECURE_HOST])
         yield browser
         browser.close()
 

@@ -12,7 +12,7 @@ import pytest
 from playwright.sync_api import Error, Page, Playwright, sync_playwright
 
 from scripts.browser import FLAGS, find
-from tests.browser.conftest import TIMEOUT
+from tests.browser.conftest import INSECURE_HOST, TIMEOUT
 from tests.support.server_process import ROOT, RunningServer
 from tests.support.static_file_host import serve_files
 
@@ -41,7 +41,7 @@ class Device:
 
     @contextmanager
     def browser(self) -> Iterator[Page]:
-        flags = [*FLAGS, "--host-resolver-rules=MAP app.example 127.0.0.1"]
+        flags = [*FLAGS, INSECURE_HOST]
         context = self._playwright.chromium.launch_persistent_context(self._profile, executable_path=find(), args=flags)
         page = context.pages[0]
         page.set_default_timeout(TIMEOUT)

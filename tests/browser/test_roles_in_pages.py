@@ -5,12 +5,14 @@ from __future__ import annotations
 import shutil
 from collections.abc import Iterator
 from copy import deepcopy
+from functools import partial
 from pathlib import Path
 
 import pytest
 from playwright.sync_api import Page
 
 from tests.browser.conftest import Open
+from tests.browser.test_device import HOSTS
 from tests.support.building_site import MARKER, MEMBERS, OWNER, ROWS, SITE
 from tests.support.counting_proxy import CountingProxy
 from tests.support.server_process import ROOT
@@ -40,7 +42,8 @@ STORED = """async () => {
       else parts.push(await (await entry.getFile()).arrayBuffer());
   };
   const resultOf = (request) => new Promise((resolve) => (request.onsuccess = () => resolve(request.result)));
-  if (!(await readFolder(await navigator.storage.getDirectory()).then(() => true, () => false))) return null;
+  const root = await navigator.storage?.getDirectory();
+  if (root && !(await readFolder(root).then(() => true, () => false))) return null;
   for (const { name } of await indexedDB.databases()) {
     const database = await resultOf(indexedDB.open(name));
     parts.push(...(await resultOf(database.transaction('parts').objectStore('parts').getAll())));
@@ -75,12 +78,12 @@ class Visitor:
 
 
 @pytest.fixture
-def origin(tmp_path: Path) -> Iterator[str]:
+def origin(tmp_path: Path, host: str) -> Iterator[str]:
     """A host with an empty page, which can be loaded while the server cannot be reached."""
     app = shutil.copytree(ROOT / "client-js/dist/browser", tmp_path / "app")
     (app / "index.html").write_text("<!doctype html>")
-    with serve_files(app=app) as host:
-        yield host.url
+    with serve_files(app=app) as files:
+        yield files.url.replace("127.0.0.1", host)
 
 
 @pytest.fixture
@@ -89,7 +92,10 @@ def server(tmp_path: Path, origin: str) -> Iterator[ServerThread]:
         yield serving
 
 
-def test_each_role_has_only_its_part(server: ServerThread, origin: str, open_window: Open) -> None:  # P32, P34, B2
+@pytest.mark.parametrize(("engine", "host"), [("sqlite-wasm", HOSTS["files"]), ("sqljs", HOSTS["database"])])
+def test_each_role_has_only_its_part(
+    server: ServerThread, origin: str, open_window: Open, engine: str
+) -> None:  # P32, P34, B2
     contract = deepcopy(SITE)
     contractor_rules = contract["x-access"]["contractor"]
     contractor_rules["layer"]["read"] = {"id": "$layers", "shown": True}
@@ -102,9 +108,10 @@ def test_each_role_has_only_its_part(server: ServerThread, origin: str, open_win
 
     page = f"{origin}/app/index.html"
     with CountingProxy(server.port) as network:
-        owner = Visitor(open_window(page), url=server.url, project=project, token=OWNER)
-        guest = Visitor(open_window(page), url=server.url, project=project, token=link, device=True)
-        contractor = Visitor(open_window(page), url=network.url, project=project, token="con", device={"user": "con"})
+        visit = partial(Visitor, project=project, engine=engine)
+        owner = visit(open_window(page), url=server.url, token=OWNER)
+        guest = visit(open_window(page), url=server.url, token=link, device=True)
+        contractor = visit(open_window(page), url=network.url, token="con", device={"user": "con"})
         assert [each.page.evaluate(ELEMENTS) for each in (guest, contractor)] == ["pipe,roof,wall", "roof,wall"]
 
         comment = "{ id: 'new', element: 'wall', author: store.status.user, text: 'Too thin?' }"

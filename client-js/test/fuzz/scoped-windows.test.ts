@@ -145,3 +145,46 @@ it.each(Array.from({ length: ROUNDS }, (_, round) => SEED + round))(
   },
   120_000,
 );
+
+/** Edits offline, continues in another window, and undoes everything. Returns all that the contractor has seen. */
+async function editAndUndo(site: Site, seed: number): Promise<unknown[]> {
+  const before = await site.elementsFor('ada');
+  const first = await site.open();
+  const undo = createUndoManager(first.store);
+  const user = new Contractor(site, new Random(seed));
+  await site.synced(first.store);
+  await expect.poll(() => site.filesWith('"type":"snapshot"'), SOON).not.toEqual([]);
+  site.setOnline(false);
+  for (let i = 0; i < STEPS / 4; i++) user.edit(first.store);
+  first.store.transact((t) => t.insert('element/wall/checks', { id: 'last check' }));
+  const seen: unknown[] = [first.store.get('element')];
+  undo.close();
+  await expect.poll(() => site.filesWith('last check').join(), SOON).toMatch(/log.*steps|steps.*log/);
+  first.crash();
+
+  const { store } = await site.open();
+  seen.push(store.get('element'), store.status.pending);
+  site.setOnline(true);
+  await site.synced(store);
+  seen.push(store.get('element'), store.status.version);
+  for (const steps = createUndoManager(store); steps.canUndo; ) seen.push(await steps.undo().confirmed);
+  await site.synced(store);
+  expect([store.rejected.list, await site.elementsFor('ada')]).toEqual([[], before]);
+  return [...seen, store.get('element'), store.status.version];
+}
+
+it.each(Array.from({ length: ROUNDS }, (_, round) => SEED + round))(
+  'shows the same for twins, and undoes all offline edits, with seed %i (P37, P38)',
+  async (seed) => {
+    const [site, twin] = [await new Site(server).create(), await new Site(server).create()];
+    for (const one of [site, twin]) onTestFinished(() => one.close());
+    await site.commit(['u', 'element', ['wall'], { secret_cost: 'secret 2' }]);
+    await twin.commit(
+      ['d', 'element', ['secret-safe']],
+      ['i', 'element', ['secret-door'], { layer: 'secret-vault', storey: 'S2' }],
+      ['u', 'secret_invoice', ['secret-1'], { text: 'secret 3' }],
+    );
+    expect(await editAndUndo(twin, seed)).toEqual(await editAndUndo(site, seed));
+  },
+  120_000,
+);
