@@ -5,13 +5,16 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import AsyncExitStack
+from functools import partial
 from typing import NamedTuple
 
 from ..common.errors import BadRequest, CursorGone, Restoring, Unavailable
-from ..common.model import EncodedCommit
+from ..common.model import EncodedCommit, MutationId, Outcome
 from ..processes.budget import Reservation
 from ..project.project import Project
 from ..schema.roles.narrowed_contract import narrow_contract
+from ..sync.log.project_log import find_outcome
+from ..sync.mutations.write_rights import FORBIDDEN
 from ..sync.sessions.session_actions import SessionRights
 from .permissions import ProjectAction
 from .project_access import ProjectAccess
@@ -56,6 +59,11 @@ class FeedAccess:
         except CursorGone as gone:
             return gone
         return None
+
+    async def refuse(self, project: Project, id: MutationId) -> Outcome:
+        """Answer a push of a user who cannot write. If they sent it while they could, it keeps its outcome (M3)."""
+        earlier = await project.readers.log(partial(find_outcome, id, self._access.identity.user))
+        return earlier or Outcome("rejected", project.version, FORBIDDEN)
 
     async def prepare_scope(self, project: Project, only: str | None) -> PreparedScope | None:
         """Narrow the contract for a session that starts, on a thread, because a large one takes a second. None if the

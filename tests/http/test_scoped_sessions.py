@@ -130,6 +130,22 @@ def test_another_scope_resets_the_feed(
         assert next_commit(socket)["v"] == version
 
 
+def test_a_push_keeps_its_outcome_after_its_user_has_become_a_reader(
+    server: ServerThread, owner: Caller, site: str
+) -> None:  # M3, P3
+    changes = [["i", "element", ["door"], {"layer": "walls"}]]
+    with open_scope(server, site, "con") as first:
+        first.send("push", id=[first.client, 1], changes=changes)
+        version = next_commit(first)["v"]
+    for user in ("con", "gus"):
+        owner.do("PUT", f"projects/{site}/members/{user}", {"role": "reader"})
+    with server.open(site, "con") as again, server.open(site, "gus") as other:
+        for socket, counter in ((again, 1), (again, 2), (other, 1)):
+            socket.send("push", id=[first.client, counter], changes=changes)
+        assert until(again, "committed")[-1]["version"] == version
+        assert [until(socket, "rejected")[-1]["code"] for socket in (again, other)] == ["forbidden"] * 2
+
+
 def test_another_role_with_the_same_rows_keeps_the_feed(server: ServerThread, owner: Caller, site: str) -> None:  # P35
     with open_scope(server, site, "ed", SECOND_STOREY) as socket:
         owner.do("PUT", f"projects/{site}/members/ed", {"role": "reader"})

@@ -31,6 +31,7 @@ from ...sync.sessions.session_actions import (
     CloseSession,
     Greeting,
     ReadLog,
+    RefuseMutation,
     SessionRights,
     WakeSessions,
 )
@@ -172,6 +173,8 @@ class LiveConnection:
             action = session.receive(text, time_())
             if type(action) is AdmitMutation:
                 self._admit(action)
+            elif type(action) is RefuseMutation:
+                await self._refuse(action)
             elif type(action) is Authenticate:
                 await self._authenticate(action)
                 self._wake_all()
@@ -192,6 +195,16 @@ class LiveConnection:
             self._queue_answer(admit, problem)
         else:
             future.add_done_callback(partial(self._on_outcome, admit))
+
+    async def _refuse(self, refuse: RefuseMutation) -> None:
+        assert self._access is not None and self._project is not None
+        answer: Outcome | ShareliteError
+        try:
+            answer = await FeedAccess(self._access).refuse(self._project, refuse.id)
+        except ShareliteError as problem:
+            answer = problem
+        self.session.answer(refuse.id, refuse.seen, answer)
+        self.wake()
 
     def _on_outcome(self, admit: AdmitMutation, future: asyncio.Future[Outcome]) -> None:
         problem = None if future.cancelled() else future.exception()

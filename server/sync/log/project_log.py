@@ -475,6 +475,13 @@ def is_known_id(id: MutationId, reader: apsw.Connection) -> bool:
     return row is not None and id.counter <= row[1]
 
 
+def find_outcome(id: MutationId, user: str, reader: apsw.Connection) -> Outcome | None:
+    """The stored outcome of a mutation, if its client id belongs to this user."""
+    client: Any = reader.execute(FIND_CLIENT, (id.client,)).fetchone()
+    row: Any = reader.execute(FIND_OUTCOME, id).fetchone() if client is not None and client[0] == user else None
+    return None if row is None else decode_outcome(*row[1:])
+
+
 def short_digest(log_digest: bytes) -> str:
     """Return a log digest in the short form used by cursors.
 

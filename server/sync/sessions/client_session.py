@@ -16,7 +16,7 @@ from msgspec import Raw
 from ...common.errors import BadRequest, CursorGone, NotProcessed, RateLimited, ShareliteError, TooLarge
 from ...common.model import EncodedCommit, GrantedRole, MutationId, Outcome, Rejection
 from ...config import Limits
-from ..mutations.write_rights import FORBIDDEN, authorize_mutation
+from ..mutations.write_rights import authorize_mutation
 from ..scopes.client_rights import ClientRights
 from ..wire_format import decode_push, decode_push_id
 from . import session_messages
@@ -32,6 +32,7 @@ from .session_actions import (
     NotTextFrame,
     OtherUser,
     ReadLog,
+    RefuseMutation,
     SessionFeed,
     SessionRights,
     State,
@@ -116,12 +117,9 @@ class ClientSession:
                 raise RateLimited("mutations", 5.0)
             self._answers.append((self.cursor, session_messages.rejected(id, self.cursor, TOO_FAST, 1.0)))
             return None
-        if mutation is None:
-            assert self._changefeed is not None
-            version = self._changefeed.version
-            self._answers.append((version, session_messages.rejected(id, version, FORBIDDEN)))
-            return None
         self.in_flight += 1
+        if mutation is None:
+            return RefuseMutation(id, self.cursor)
         return AdmitMutation(authorize_mutation(mutation, self.rights.role, self._workspace), id, self.cursor)
 
     def _receive_other(self, text: str, now: float) -> Action | None:

@@ -66,6 +66,13 @@ class AdmitMutation(Struct, frozen=True, gc=False):
     seen: int
 
 
+class RefuseMutation(Struct, frozen=True):
+    """The user cannot write. Like `AdmitMutation`, but only look up an outcome from the time when they could."""
+
+    id: MutationId
+    seen: int
+
+
 class WakeSessions(Struct, frozen=True):
     """Wake the other sessions of the project."""
 
@@ -83,7 +90,7 @@ class CloseSession(Struct, frozen=True):
     reason: str
 
 
-Action = Authenticate | AdmitMutation | WakeSessions
+Action = Authenticate | AdmitMutation | RefuseMutation | WakeSessions
 State = Literal["greeting", "live", "reset", "closing", "closed"]
 
 

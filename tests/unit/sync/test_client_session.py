@@ -11,6 +11,7 @@ from msgspec import Raw
 from sharelite.common.errors import CursorGone, NotFound, OutOfOrder, Unavailable
 from sharelite.common.model import BUILT_IN_ROLES, EncodedCommit, GrantedRole, MutationId, Outcome, Rejection
 from sharelite.config import Limits
+from sharelite.sync.mutations.write_rights import FORBIDDEN
 from sharelite.sync.scopes.client_rights import ClientRights
 from sharelite.sync.sessions.changefeed import Changefeed
 from sharelite.sync.sessions.client_session import ClientSession
@@ -21,6 +22,7 @@ from sharelite.sync.sessions.session_actions import (
     CloseSession,
     Greeting,
     ReadLog,
+    RefuseMutation,
     SessionRights,
     WakeSessions,
     WholeFeed,
@@ -284,7 +286,8 @@ def test_answers_that_a_client_does_not_read_are_limited() -> None:  # W9
     session = Room(in_flight=3).join(role="reader")
     for counter in (1, 2, 3):
         assert not session.is_full
-        send(session, "push", id=[ADA, counter], changes=[])
+        refuse = send(session, "push", id=[ADA, counter], changes=[])
+        session.answer(refuse.id, refuse.seen, Outcome("rejected", 3, FORBIDDEN))
     assert session.is_full
     received(session)
     assert not session.is_full
@@ -293,9 +296,7 @@ def test_answers_that_a_client_does_not_read_are_limited() -> None:  # W9
 def test_a_push_of_a_reader_is_rejected_without_passing_it_to_the_project() -> None:  # P3
     session = Room().join(role="reader")
     received(session)
-    assert send(session, "push", id=[ADA, 1], changes="not even decoded") is None
-    (rejected,) = received(session)
-    assert (rejected["type"], rejected["id"], rejected["code"]) == ("rejected", [ADA, 1], "forbidden")
+    assert send(session, "push", id=[ADA, 1], changes="not even decoded") == RefuseMutation(MutationId(ADA, 1), 3)
 
 
 def test_only_an_owner_pushes_without_stored_triggers() -> None:  # P3
@@ -571,8 +572,7 @@ def test_an_expired_token_ends_the_session_and_a_renewed_one_keeps_it() -> None:
     assert received(session) == [{"type": "rights", "user": "ada", "role": "reader"}]
     session.tick(150.0)
     assert session.state == "live"
-    assert send(session, "push", id=[ADA, 1], changes=[]) is None
-    assert received(session)[-1]["code"] == "forbidden"
+    assert isinstance(send(session, "push", id=[ADA, 1], changes=[]), RefuseMutation)
     session.tick(200.1)
     assert goodbye(session) == ("unauthenticated", 1008)
 
