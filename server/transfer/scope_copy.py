@@ -14,6 +14,7 @@ from urllib.parse import quote
 
 import apsw
 from msgspec import Struct
+from msgspec.structs import replace
 
 from ..common.errors import Unavailable
 from ..common.model import Value
@@ -73,14 +74,15 @@ def copy_scope(runner: StatementRunner, on_rows: OnRows | None, task: CopyTask) 
     path = folder / secrets.token_hex(8)  # an attempt that gave way to another request may still be running
     packed = path.with_suffix(".gz")
     with system.using(folder):
+        max_bytes = task.max_bytes
         try:
-            if shutil.disk_usage(folder).free < 2 * task.max_bytes:
-                raise _disk_full()
-            version = _write_database(runner, task, path)
+            if (free := shutil.disk_usage(folder).free) < 2 * max_bytes:
+                max_bytes = max(PAGE_SIZE, free // 4)  # a small scope still fits, and leaves room for commits
+            version = _write_database(runner, replace(task, max_bytes=max_bytes), path)
             _compress(runner, path, packed)
             return ScopeFile(str(packed), version, path.stat().st_size, packed.stat().st_size)
         except apsw.FullError:
-            if shutil.disk_usage(folder).free < task.max_bytes:
+            if max_bytes < task.max_bytes or shutil.disk_usage(folder).free < max_bytes:
                 raise _disk_full() from None
             return None
         except (OSError, apsw.IOError, apsw.CantOpenError) as problem:
