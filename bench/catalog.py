@@ -11,7 +11,7 @@ from pathlib import Path
 import apsw
 
 from sharelite.access.auth import Identity
-from sharelite.catalog.project_folders import CATALOG_ID
+from sharelite.common.names import CATALOG_ID
 from sharelite.storage.files import Files
 from sharelite.storage.project_databases import ProjectDatabases
 from tests.support.server_process import RunningServer

@@ -23,9 +23,9 @@ import apsw
 from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ProjectRecord
 from ..catalog.log_follower import LogFollower, Schedule
-from ..catalog.project_folders import CATALOG_ID
 from ..catalog.project_index import SCAN_ROWS
 from ..common.errors import Damaged, ShareliteError
+from ..common.names import CATALOG_ID
 from ..config import BackupPolicy
 from ..storage.snapshots.manifest import Snapshot
 from .backup_worker import BackupWorker

@@ -20,10 +20,10 @@ import apsw
 from msgspec import Struct
 from msgspec.structs import replace
 
-from ..catalog.project_folders import CATALOG_ID, COMPLETE_MARKER
+from ..catalog.project_folders import COMPLETE_MARKER
 from ..common.errors import Damaged, ShareliteError, Unavailable
 from ..common.model import Base
-from ..common.names import DEFAULT_WORKSPACE
+from ..common.names import CATALOG_ID, DEFAULT_WORKSPACE
 from ..common.sqlite_errors import is_damage
 from ..config import BackupPolicy
 from ..platforms import system

@@ -16,6 +16,7 @@ import apsw
 from msgspec import Struct
 
 from ..common.errors import Damaged
+from ..common.names import CATALOG_ID
 from ..storage.files import Files
 from ..storage.project_databases import ProjectDatabases
 from ..storage.snapshots.chunk_store import ChunkStore
@@ -27,7 +28,6 @@ from ..sync.log.dropped_history import file_hash
 from ..sync.log.log_recovery import catch_up_with_log
 from ..sync.log.project_log import ENTRIES_AFTER, ProjectLog, published_snapshots, read_log_start
 from ..sync.stored_tables import read_tables
-from .project_folders import CATALOG_ID
 
 NAMES = "SELECT id, name FROM project ORDER BY name"
 #: Chunks that are hashed at the same time.

@@ -6,9 +6,9 @@ import asyncio
 from contextlib import suppress
 
 from ..common.errors import NotFound
+from ..common.names import CATALOG_ID
 from .catalog import Catalog
 from .log_follower import LogFollower, Schedule
-from .project_folders import CATALOG_ID
 
 
 class HistoryEraser(LogFollower):

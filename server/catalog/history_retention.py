@@ -11,13 +11,13 @@ import apsw
 
 from ..common.errors import NotFound, Unavailable
 from ..common.model import Change
+from ..common.names import CATALOG_ID
 from ..project.project import Project
 from ..sync.history.log_start import oldest_commit_time, version_at
 from ..sync.log.project_log import last_lost_entry
 from .catalog import Catalog
 from .catalog_records import now
 from .log_follower import LogFollower, Schedule
-from .project_folders import CATALOG_ID
 
 logger = logging.getLogger(__name__)
 

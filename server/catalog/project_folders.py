@@ -14,6 +14,7 @@ import apsw
 
 from ..common.errors import Damaged, Unavailable
 from ..common.model import Base, MergeSource
+from ..common.names import CATALOG_ID
 from ..config import Limits
 from ..pipeline.write_pipeline import WritePipeline
 from ..platforms import system
@@ -36,7 +37,6 @@ from ..sync.mutations.server_functions import ServerFunction
 
 T = TypeVar("T")
 
-CATALOG_ID = "0" * 32
 #: Folder in which restored projects are prepared; suffix of the folder that one replaces; and the file that marks a
 #: restored folder as complete. The file holds the time of the replacement, as Unix time in ms.
 RESTORE_FOLDER = "restored"

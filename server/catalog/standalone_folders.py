@@ -8,6 +8,7 @@ from pathlib import Path
 
 from ..cluster.single_node import SingleNode
 from ..common.errors import NotFound
+from ..common.names import CATALOG_ID
 from ..pipeline.log_rebuild import has_hidden_commits, rebuild_log
 from ..pipeline.write_pipeline import WritePipeline
 from ..platforms import system
@@ -22,7 +23,6 @@ from ..storage.snapshots.snapshot_store import FOLDER
 from ..sync.log.apply_changes import has_wrong_content
 from .catalog_records import CONTRACT
 from .project_folders import (
-    CATALOG_ID,
     COMPLETE_MARKER,
     FORMER_SUFFIX,
     LOG_ONLY_MARKER,

@@ -11,10 +11,10 @@ from itertools import islice
 
 from ..common.errors import Unavailable
 from ..common.model import Change
+from ..common.names import CATALOG_ID
 from .catalog import Catalog
 from .catalog_records import QUOTA_COLUMNS
 from .log_follower import LogFollower, Schedule
-from .project_folders import CATALOG_ID
 
 #: Projects that one step deletes, at the same time.
 STEP_PROJECTS = 4

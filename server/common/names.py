@@ -24,6 +24,8 @@ ID_DIGITS = 32
 is_project_id = re.compile(rf"[0-9a-f]{{{ID_DIGITS}}}").fullmatch
 #: The workspace of requests that name none.
 DEFAULT_WORKSPACE = "default"
+#: The id of the project that holds the catalog.
+CATALOG_ID = "0" * 32
 WORKSPACE_NAME = "[a-z0-9_-]{1,64}"
 is_workspace_name = re.compile(WORKSPACE_NAME).fullmatch
 #: The name of a role whose rules are in the grant itself.

@@ -8,8 +8,9 @@ from collections import Counter, deque
 from collections.abc import Callable
 from typing import NamedTuple
 
-from ..common.names import DEFAULT_WORKSPACE
+from ..common.names import CATALOG_ID, DEFAULT_WORKSPACE
 from ..config import KIB
+from ..processes.budget import GUESTS
 
 #: Steps in one pass of the event loop. More of them cost less, but delay the other projects.
 STEPS_PER_PASS = 4
@@ -27,11 +28,12 @@ CONTENDED_SECONDS = 1.0
 
 
 class _Hold(NamedTuple):
-    """A period in which busy tenants wait for the batches of `projects`, or for the `timer`."""
+    """A period in which busy tenants wait for the batches of `projects`, or for the `timer`. A project whose batch has
+    ended has a timer that removes it."""
 
     start: float
     timer: asyncio.TimerHandle
-    projects: set[str]
+    projects: dict[str, asyncio.TimerHandle | None]
     ended: asyncio.Event
 
 
@@ -43,7 +45,8 @@ class FairScheduler:
 
     Turns alone do not help a batch: its thread gives up the interpreter lock for each call of SQLite, and then waits
     for a loop that is never idle. So the steps and batches of busy tenants are held back while a quiet one writes, for
-    at most half of the time. A tenant is a workspace, or a project of the default workspace. Event loop's thread.
+    at most half of the time. A tenant is a workspace, its guests, or a project of the default workspace. The catalog
+    serves all tenants, so it neither waits nor makes others wait. Event loop's thread.
     """
 
     def __init__(self, max_hold_seconds: float = MAX_HOLD_SECONDS, period_seconds: float = BUSY_PERIOD_SECONDS) -> None:
@@ -75,43 +78,45 @@ class FairScheduler:
         self.run(project, turn.set, workspace)
         await turn.wait()
 
-    def count_message(self, workspace: str, size: int) -> bool:
+    def count_message(self, project: str, workspace: str, size: int) -> bool:
         """Whether a message may be handled at once. A turn for each would delay every edit, and split its batches."""
         if not self._messages:
             asyncio.get_running_loop().call_soon(self._messages.clear)
         earlier = self._messages.get(workspace, 0)
         self._messages[workspace] = earlier + 1 + size // KIB
-        self._load.add("", workspace)
-        return earlier < MESSAGES_PER_PASS and not self._is_slowed("", workspace)
+        self._load.add(project, workspace)
+        return earlier < MESSAGES_PER_PASS and not self._is_slowed(project, workspace)
 
     def count_mutation(self, project: str, workspace: str) -> None:
         """Hold busy tenants back until `release`, unless the project belongs to one."""
         self._load.add(project, workspace)
-        if not self._load.busy or self._load.is_busy(project, workspace):
+        if not self._load.busy or self._load.is_busy(project, workspace) or project == CATALOG_ID:
             return
         self._contended_until = time.monotonic() + CONTENDED_SECONDS
         loop = asyncio.get_running_loop()
         if self._hold is None and loop.time() >= self._next_hold:
             timer = loop.call_later(self._max_hold_seconds, self._end_hold)
-            self._hold = _Hold(loop.time(), timer, set(), asyncio.Event())
+            self._hold = _Hold(loop.time(), timer, {}, asyncio.Event())
         if self._hold is not None:
-            self._hold.projects.add(project)
+            if (leaving := self._hold.projects.get(project)) is not None:
+                leaving.cancel()
+            self._hold.projects[project] = None
 
     async def wait_while_held(self, project: str, workspace: str) -> None:
         """Call this before a batch starts."""
-        if self._hold is not None and self._load.is_busy(project, workspace):
+        if self._hold is not None and project not in self._hold.projects and self._load.is_busy(project, workspace):
             await self._hold.ended.wait()
 
     def release(self, project: str) -> None:
-        """The batch of a project has ended, or cannot start yet."""
-        if self._hold is not None and project in self._hold.projects:
-            asyncio.get_running_loop().call_later(ANSWER_SECONDS, self._leave_hold, project)
+        """A project has no more mutations, or cannot start their batch yet."""
+        hold = self._hold
+        if hold is not None and project in hold.projects and hold.projects[project] is None:
+            hold.projects[project] = asyncio.get_running_loop().call_later(ANSWER_SECONDS, self._leave, hold, project)
 
-    def _leave_hold(self, project: str) -> None:
-        if self._hold is not None:
-            self._hold.projects.discard(project)
-            if not self._hold.projects:
-                self._end_hold()
+    def _leave(self, hold: _Hold, project: str) -> None:
+        del hold.projects[project]
+        if hold is self._hold and not hold.projects:
+            self._end_hold()
 
     def _end_hold(self) -> None:
         assert self._hold is not None
@@ -126,7 +131,7 @@ class FairScheduler:
         return self._hold is not None and self._load.is_busy(project, workspace)
 
     def _is_slowed(self, project: str, workspace: str) -> bool:
-        """Whether a tenant gets only one step in each pass. An edit needs several passes before its batch runs."""
+        """Slowed tenants share one step in each pass, because an edit needs several passes before its batch runs."""
         return self._load.is_busy(project, workspace) and time.monotonic() < self._contended_until
 
     def _schedule(self) -> None:
@@ -135,9 +140,10 @@ class FairScheduler:
             asyncio.get_running_loop().call_soon(self._run_pass)
 
     def _run_pass(self) -> None:
+        skips_busy = self._hold is not None
         try:
             for _ in range(STEPS_PER_PASS):
-                if (queue := self._next_queue()) is None:
+                if (queue := self._next_queue(skips_busy)) is None:
                     break
                 workspace, project = queue
                 projects = self._waiting.pop(workspace)
@@ -148,18 +154,19 @@ class FairScheduler:
                 if projects:
                     self._waiting[workspace] = projects
                 step()
-                if self._is_slowed(project, workspace):
-                    break
+                skips_busy = skips_busy or self._is_slowed(project, workspace)
         finally:  # after everything that the steps have scheduled
             self._scheduled = False
-            if self._next_queue() is not None:
+            if self._next_queue(self._hold is not None) is not None:
                 self._schedule()
 
-    def _next_queue(self) -> tuple[str, str] | None:
+    def _next_queue(self, skips_busy: bool) -> tuple[str, str] | None:
         for workspace, projects in self._waiting.items():
             for project in projects:
-                if not self._is_held(project, workspace):
+                if not (skips_busy and self._load.is_busy(project, workspace)):
                     return workspace, project
+                if workspace != DEFAULT_WORKSPACE:  # its callers decide how many queues it has
+                    break
         return None
 
 
@@ -181,7 +188,7 @@ class _Load:
             self._period_end = now + self._period_seconds
         tenant = _tenant(project, workspace)
         self._counts[tenant] += 1
-        if self._counts[tenant] >= BUSY_COUNT:
+        if self._counts[tenant] >= BUSY_COUNT and project != CATALOG_ID:
             self.busy.add(tenant)
 
     def is_busy(self, project: str, workspace: str) -> bool:
@@ -189,4 +196,6 @@ class _Load:
 
 
 def _tenant(project: str, workspace: str) -> tuple[str, str]:
-    return workspace, project if workspace == DEFAULT_WORKSPACE else ""
+    if workspace == DEFAULT_WORKSPACE:
+        return workspace, project
+    return workspace, GUESTS if project.endswith(GUESTS) else ""

@@ -18,10 +18,10 @@ from weakref import WeakValueDictionary
 import apsw
 from msgspec import Struct
 
-from ..catalog.project_folders import CATALOG_ID
 from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
 from ..cluster.node_messages import NodeMessage
 from ..common.errors import Damaged, NotFound, Unavailable
+from ..common.names import CATALOG_ID
 from ..platforms import system
 from ..storage.files import Files
 from ..storage.snapshots.manifest import Manifest, SnapshotHash, decode

@@ -17,12 +17,13 @@ import msgpack
 import msgspec
 
 from ..catalog.catalog import Catalog
-from ..catalog.project_folders import CATALOG_ID, FilesNotHere
+from ..catalog.project_folders import FilesNotHere
 from ..cluster.apply_queue import ApplyQueue
 from ..cluster.cluster_replicator import ClusterReplicator
 from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
 from ..cluster.record_payload import DIGEST_BYTES, ProposedEntry, pack
 from ..common.errors import NotFound, NotProcessed, Quarantined, ShareliteError, Unavailable
+from ..common.names import CATALOG_ID
 from ..project.project import Project
 from ..storage.files import Files
 from ..sync.log.digests import START, chain

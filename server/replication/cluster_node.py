@@ -17,7 +17,7 @@ import msgspec
 
 from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import NodeRecord
-from ..catalog.project_folders import CATALOG_ID, NodeResources
+from ..catalog.project_folders import NodeResources
 from ..cluster.cluster_config import ClusterConfig
 from ..cluster.cluster_replicator import ClusterReplicator
 from ..cluster.forwarding import ForwardedError, Forwarding, WrongNode
@@ -35,6 +35,7 @@ from ..common.errors import (
 )
 from ..common.metrics import Metrics
 from ..common.model import Mutation, Outcome
+from ..common.names import CATALOG_ID
 from ..project.project import Project
 from ..sync.log.apply_changes import describe_file_error
 from .base_files import BaseFiles

@@ -14,12 +14,13 @@ from collections.abc import Awaitable, Callable, Mapping
 from msgspec import Struct
 
 from ..catalog.catalog import Catalog
-from ..catalog.project_folders import CATALOG_ID, FilesNotHere
+from ..catalog.project_folders import FilesNotHere
 from ..cluster.cluster_replicator import ClusterReplicator
 from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
 from ..cluster.node_messages import NodeMessage
 from ..cluster.replica_vote import Digests, ReplicaVote, vote
 from ..common.errors import NotFound, Quarantined, ShareliteError
+from ..common.names import CATALOG_ID
 from .catch_up import CatchUp, NodeBehind
 from .local_replicas import LocalReplicas
 from .replica_folders import ReplicaFault

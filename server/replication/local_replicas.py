@@ -7,8 +7,9 @@ from collections.abc import AsyncIterator
 from itertools import islice
 
 from ..catalog.catalog import Catalog
-from ..catalog.project_folders import CATALOG_ID, PAGE_FOLDERS
+from ..catalog.project_folders import PAGE_FOLDERS
 from ..common.errors import NotFound, ShareliteError, Unavailable
+from ..common.names import CATALOG_ID
 from ..project.project import Project
 from ..project.workers import Workers
 from .replica_folders import ReplicaFault, ReplicaFolders

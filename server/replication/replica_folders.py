@@ -10,17 +10,10 @@ import msgspec
 from msgspec import Struct
 
 from ..catalog.catalog_records import CONTRACT
-from ..catalog.project_folders import (
-    CATALOG_ID,
-    RESTORE_FOLDER,
-    FilesNotHere,
-    NodeResources,
-    ProjectFolders,
-    check_version,
-)
+from ..catalog.project_folders import RESTORE_FOLDER, FilesNotHere, NodeResources, ProjectFolders, check_version
 from ..cluster.cluster_replicator import ClusterReplicator
 from ..common.errors import Rejected
-from ..common.names import is_project_id
+from ..common.names import CATALOG_ID, is_project_id
 from ..pipeline.write_pipeline import WritePipeline
 from ..platforms import system
 from ..project.open_pipeline import commit_first_version, open_pipeline

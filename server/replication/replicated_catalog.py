@@ -18,7 +18,7 @@ import msgspec
 
 from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ContractRecord, NodeRecord
-from ..catalog.project_folders import CATALOG_ID, FilesNotHere
+from ..catalog.project_folders import FilesNotHere
 from ..cluster.cluster_replicator import ClusterReplicator
 from ..common.errors import (
     CursorGone,
@@ -30,6 +30,7 @@ from ..common.errors import (
     ShareliteError,
 )
 from ..common.model import Change
+from ..common.names import CATALOG_ID
 from ..project.project import Project
 from ..sync.wire_format import decode_commit
 from .local_replicas import LocalReplicas

@@ -63,5 +63,5 @@ class FairShare:
 
     async def pace_message(self, size: int) -> None:
         """Call this before a message of a socket is decoded. It waits only if the workspace has sent many."""
-        if self._limits_messages and not self._catalog.scheduler.count_message(self._workspace, size):
+        if self._limits_messages and not self._catalog.scheduler.count_message(self._queue, self._workspace, size):
             await self.wait_for_turn()

@@ -9,9 +9,9 @@ from typing import Any, NamedTuple
 
 from ..catalog.catalog import Catalog
 from ..catalog.log_follower import LogFollower, Schedule
-from ..catalog.project_folders import CATALOG_ID
 from ..common.errors import CursorGone, Unavailable
 from ..common.model import Change, Commit, Key
+from ..common.names import CATALOG_ID
 from ..project.project import Project
 from ..sync.wire_format import decode_commit
 from .webhook_events import EventType, WebhookEvent

@@ -13,9 +13,9 @@ from msgspec import Struct
 from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ProjectRecord
 from ..catalog.log_follower import LogFollower, Schedule
-from ..catalog.project_folders import CATALOG_ID
 from ..common.errors import CursorGone, NotFound, ShareliteError
 from ..common.model import EncodedCommit
+from ..common.names import CATALOG_ID
 from ..config import WebhookPolicy
 from ..project.project import Project
 from .catalog_events import CatalogEvents

@@ -18,9 +18,10 @@ import pytest
 
 from sharelite.catalog.catalog import Catalog
 from sharelite.catalog.catalog_records import NodeRecord
-from sharelite.catalog.project_folders import CATALOG_ID, FilesNotHere
+from sharelite.catalog.project_folders import FilesNotHere
 from sharelite.cluster.record_payload import ProposedEntry
 from sharelite.common.errors import Damaged, DiskFull, NotLeading
+from sharelite.common.names import CATALOG_ID
 from sharelite.project.no_replication import NoReplication
 from sharelite.project.project import Project
 from sharelite.replication import catch_up, file_copies

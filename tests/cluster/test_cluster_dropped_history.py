@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from sharelite.catalog.project_folders import CATALOG_ID
+from sharelite.common.names import CATALOG_ID
 from sharelite.config import BackupPolicy
 from sharelite.replication import file_copies
 from sharelite.storage.folder_store import open_backup

@@ -10,9 +10,9 @@ from typing import Any
 import msgpack
 import pytest
 
-from sharelite.catalog.project_folders import CATALOG_ID
 from sharelite.cluster.record_payload import DIGEST_BYTES, ProposedEntry, pack
 from sharelite.common.model import EncodedCommit
+from sharelite.common.names import CATALOG_ID
 from sharelite.sync.log.log_entry import LogEntry, encode
 from sharelite.sync.mutations.dry_run import DryRun
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster

@@ -21,7 +21,7 @@ from sharelite.backup.garbage_collection import sweep
 from sharelite.backup.project_restorer import Restorer, Unrestorable, find_project
 from sharelite.backup.restore_point import RestorePoint
 from sharelite.backup.uploader import BackupConflict, BackupIndexChanged, Uploader, UploadReport, UploadTask
-from sharelite.catalog.project_folders import CATALOG_ID
+from sharelite.common.names import CATALOG_ID
 from sharelite.config import BackupPolicy, SnapshotPolicy
 from sharelite.storage.files import Files
 from sharelite.storage.folder_store import FolderStore, open_backup

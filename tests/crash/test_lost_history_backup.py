@@ -11,7 +11,7 @@ import pytest
 
 from sharelite.backup.project_restorer import no_progress
 from sharelite.backup.restore_all import restore_everything
-from sharelite.catalog.project_folders import CATALOG_ID
+from sharelite.common.names import CATALOG_ID
 from sharelite.storage.files import Files
 from sharelite.storage.folder_store import open_backup
 from tests.http.test_backup_restore import FAST_BACKUP, SNAPSHOTS, restore

@@ -15,7 +15,7 @@ from sharelite.backup.garbage_collection import sweep
 from sharelite.backup.project_restorer import Unrestorable, no_progress
 from sharelite.backup.restore_all import restore_everything
 from sharelite.catalog.data_verifier import Verifier
-from sharelite.catalog.project_folders import CATALOG_ID
+from sharelite.common.names import CATALOG_ID
 from sharelite.config import BackupPolicy
 from sharelite.storage.files import Files
 from sharelite.storage.folder_store import open_backup

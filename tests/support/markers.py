@@ -7,7 +7,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from sharelite.catalog.project_folders import CATALOG_ID
+from sharelite.common.names import CATALOG_ID
 from sharelite.storage.object_store import ObjectNotFound, ObjectStore
 from sharelite.storage.snapshots.snapshot_store import SnapshotStores
 

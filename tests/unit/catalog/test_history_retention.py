@@ -14,9 +14,9 @@ from sharelite.catalog import history_retention
 from sharelite.catalog.catalog import Catalog
 from sharelite.catalog.catalog_records import ProjectSettings, now
 from sharelite.catalog.history_retention import DAY_MS, HistoryRetention
-from sharelite.catalog.project_folders import CATALOG_ID
 from sharelite.common.errors import Unavailable
 from sharelite.common.model import Edit, Mutation
+from sharelite.common.names import CATALOG_ID
 from sharelite.pipeline import batch_executor
 from sharelite.storage.snapshots.snapshot_store import SnapshotStores
 from tests.crash.test_project_deletion import run

@@ -11,8 +11,9 @@ from pathlib import Path
 import pytest
 
 from sharelite.common.errors import RateLimited, Unavailable
+from sharelite.common.names import CATALOG_ID
 from sharelite.config import Limits
-from sharelite.processes.budget import ByteBudget, SharedSlots, SharedThreads
+from sharelite.processes.budget import GUESTS, ByteBudget, SharedSlots, SharedThreads
 from sharelite.project.fairness import BUSY_COUNT, FairScheduler
 from sharelite.project.sql.queries import QueryProcesses
 from sharelite.project.sql.query_process import Source
@@ -65,9 +66,9 @@ def test_a_busy_tenant_waits_while_a_quiet_one_writes(busy: str, quiet: str) -> 
 def test_a_busy_workspace_needs_a_turn_for_each_message_while_others_write() -> None:  # W25
     async def scenario() -> None:
         scheduler = with_busy("load", "evil", max_hold_seconds=0)
-        assert scheduler.count_message("evil", 1)
+        assert scheduler.count_message("plan", "evil", 1)
         scheduler.count_mutation("plan", "acme")
-        assert not scheduler.count_message("evil", 1) and scheduler.count_message("acme", 1)
+        assert not scheduler.count_message("plan", "evil", 1) and scheduler.count_message("plan", "acme", 1)
 
     asyncio.run(scenario())
 
@@ -88,7 +89,29 @@ def test_a_busy_workspace_cannot_hold_others_back_with_a_quiet_project() -> None
         for _ in range(BUSY_COUNT):
             scheduler.run("load", list, "acme")
         scheduler.count_mutation("quiet", "evil")
-        assert scheduler.count_message("acme", 1)
+        assert scheduler.count_message("plan", "acme", 1)
+
+    asyncio.run(scenario())
+
+
+@pytest.mark.parametrize(("queue", "workspace"), [(f"plan {GUESTS}", "acme"), (CATALOG_ID, "default")])
+def test_guests_and_the_catalog_do_not_make_a_workspace_busy(queue: str, workspace: str) -> None:  # W25
+    async def scenario() -> None:
+        scheduler = with_busy("load", "evil")
+        for _ in range(BUSY_COUNT):
+            await scheduler.wait_for_turn(queue, workspace)
+        scheduler.count_mutation("other", "third")
+        await asyncio.wait_for(scheduler.wait_while_held(queue.removesuffix(f" {GUESTS}"), workspace), 30)
+
+    asyncio.run(scenario())
+
+
+def test_a_burst_does_not_wait_for_the_hold_that_it_has_begun() -> None:  # W11
+    async def scenario() -> None:
+        scheduler = with_busy("load", "evil")
+        for _ in range(BUSY_COUNT):
+            scheduler.count_mutation("plan", "acme")
+        await asyncio.wait_for(scheduler.wait_while_held("plan", "acme"), 30)
 
     asyncio.run(scenario())
 

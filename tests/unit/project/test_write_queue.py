@@ -26,6 +26,7 @@ from sharelite.config import Limits
 from sharelite.pipeline.project_files import CHECKPOINT_PAGES, OVERDUE_PAGES
 from sharelite.pipeline.schema_change import schema_change
 from sharelite.processes.budget import ByteBudget, Reservation
+from sharelite.project.fairness import FairScheduler
 from sharelite.project.no_replication import NoReplication
 from sharelite.project.project import Project
 from sharelite.project.workers import Slots
@@ -187,9 +188,10 @@ def test_cancelling_the_caller_does_not_cancel_an_upgrade(tmp_path: Path) -> Non
 
 def queue_without_project() -> WriteQueue:
     missing: Any = None
-    workers: Any = SimpleNamespace(limits=Limits())
+    workers: Any = SimpleNamespace(limits=Limits(), workspace="acme", scheduler=FairScheduler())
+    project: Any = SimpleNamespace(id="plan")
     return WriteQueue(
-        missing, missing, missing, workers, missing, Reservation(ByteBudget("memory", 1, 1), ""), NoReplication()
+        project, missing, missing, workers, missing, Reservation(ByteBudget("memory", 1, 1), ""), NoReplication()
     )
 
 
