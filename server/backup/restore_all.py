@@ -11,18 +11,20 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+import apsw
 from msgspec import Struct
+from msgspec.structs import replace
 
-from ..catalog.project_folders import CATALOG_ID, RESTORE_FOLDER
+from ..catalog.project_folders import RESTORE_FOLDER
 from ..common.errors import Damaged, ShareliteError
 from ..common.model import Operation
-from ..common.names import with_workspace
+from ..common.names import CATALOG_ID, with_workspace
 from ..storage.files import Files
 from ..storage.object_store import ObjectNotFound, ObjectStore, in_parallel
 from .backup_layout import BackupIndex, decode, index_key
 from .project_restorer import Progress, Restorer, Unrestorable
 from .restore_point import RestorePoint
-from .restored_catalog import change_catalog, newest_access, removed_webhooks
+from .restored_catalog import change_catalog, looser_restored_roles, newest_access, newest_contract, removed_webhooks
 
 READY = "SELECT id, workspace, coalesce(name, nullif(title, ''), id) FROM project WHERE state='ready' ORDER BY 2, 3"
 #: Projects restored in parallel, each with several requests.
@@ -31,7 +33,8 @@ CONCURRENCY = 4
 
 class RestoreOutcome(Struct, frozen=True):
     """The result for one project. `missing`: the backup never contained it. `problem`: why it could not be restored.
-    `is_later`: it has dropped the history of that time, and has its oldest remaining version instead."""
+    `is_later`: it has dropped the history of that time, and has its oldest remaining version instead. `looser_roles`:
+    those that may allow more than in the newest version of its contract."""
 
     id: str
     name: str
@@ -40,6 +43,7 @@ class RestoreOutcome(Struct, frozen=True):
     problem: str = ""
     unreadable: tuple[int, ...] = ()
     is_later: bool = False
+    looser_roles: tuple[str, ...] = ()
 
 
 def restore_everything(
@@ -79,6 +83,7 @@ def restore_everything(
                 change for each in outcomes if not each.missing for change in newest_access(then, now, each.id)
             ]
             operations += removed_webhooks(then, now)
+            outcomes = [_with_looser_roles(each, files, data, now) for each in outcomes]
     if operations:
         change_catalog(files, catalog, operations)
     files.make_folder(data / "projects")
@@ -105,6 +110,12 @@ def _restore(
     except (ShareliteError, Damaged) as problem:
         return RestoreOutcome(id, name, problem=str(problem))
     return RestoreOutcome(id, name, found.version, unreadable=found.unreadable, is_later=found.is_later)
+
+
+def _with_looser_roles(outcome: RestoreOutcome, files: Files, data: Path, newest: apsw.Connection) -> RestoreOutcome:
+    if outcome.missing or outcome.problem or (contract := newest_contract(newest, outcome.id)) is None:
+        return outcome
+    return replace(outcome, looser_roles=looser_restored_roles(files, data / RESTORE_FOLDER / outcome.id, contract))
 
 
 def _read_index(backup: ObjectStore, project: str) -> BackupIndex:

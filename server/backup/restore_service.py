@@ -13,20 +13,22 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Protocol
 
+import apsw
 from msgspec import Struct
 
 from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ProjectRecord, ProjectSettings
 from ..catalog.grant_registry import member_operation, new_member
-from ..catalog.project_folders import CATALOG_ID, RESTORE_FOLDER
+from ..catalog.project_folders import RESTORE_FOLDER
 from ..common.cancellation import uncancelled
 from ..common.errors import AlreadyExists, Conflict, NotFound, ShareliteError
-from ..common.names import new_project_id, split_project_name, valid_project_name
+from ..common.names import CATALOG_ID, new_project_id, split_project_name, valid_project_name
 from ..storage.files import Files
 from ..storage.object_store import ObjectStore
 from .backup_layout import BackupIndex, StoredMember
 from .project_restorer import Progress, Restorer, RestoreResult, find_project, no_progress
 from .restore_point import RestorePoint
+from .restored_catalog import looser_restored_roles
 
 
 class RestoreRequest(Struct, frozen=True):
@@ -109,11 +111,11 @@ class RestoreService:
             await catalog.write(by, *map(member_operation, members))
 
     @uncancelled
-    async def restore_in_place(self, record: ProjectRecord, point: RestorePoint) -> RestoreResult:
+    async def restore_in_place(self, record: ProjectRecord, point: RestorePoint, old_access: bool) -> RestoreResult:
         """Replace a project with an earlier version. Its current state is backed up first, so that this can be undone.
 
         Raises Rejected in a cluster, where other nodes have the old log, and Conflict if the project is already being
-        restored.
+        restored, or if a role would allow more again and `old_access` is not set.
         """
         self._catalog.check_replaceable()
         if record.id in self._in_progress:
@@ -122,11 +124,28 @@ class RestoreService:
         try:
             await self._upload_now(record.id)
             async with self._restored_files(record.id, point, record.id) as restored:
+                if not old_access:
+                    await self._require_no_looser_roles(record)
                 await self._catalog.replace(record.id, self._folder(record.id), lambda: self._upload_now(record.id))
             self._on_replaced(record.id)
             return restored
         finally:
             self._in_progress.discard(record.id)
+
+    async def _require_no_looser_roles(self, record: ProjectRecord) -> None:
+        if record.contract is not None:
+            current = self._catalog.contracts.get(record.contract).document
+        else:
+            try:
+                async with self._catalog.hold(record.id) as project:
+                    current = project.contract.document
+            except (ShareliteError, apsw.Error):  # damage is a reason to restore it; nothing tells its rules then
+                return
+        if roles := await asyncio.to_thread(looser_restored_roles, Files(), self._folder(record.id), current):
+            raise Conflict(
+                f"in that version of {record.label!r}, these roles may allow more than now: {', '.join(roles)}. "
+                "Restore it as a new project, or accept the old rules with --old-access (`old_access`)"
+            )
 
     @asynccontextmanager
     async def _restored_files(self, project: str, point: RestorePoint, id: str) -> AsyncIterator[RestoreResult]:

@@ -1,8 +1,9 @@
-"""Adjusts a restored catalog before any server can use it (SPEC A12). Blocking."""
+"""Keeps revoked access from returning with a restore, before any server can use it (SPEC A12). Blocking."""
 
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Iterable, Iterator
 from contextlib import closing
 from itertools import islice
@@ -12,12 +13,13 @@ from typing import Any
 import apsw
 
 from ..catalog.catalog_rows import select
-from ..catalog.project_folders import CATALOG_ID
 from ..cluster.single_node import SingleNode
 from ..common.errors import NotProcessed
 from ..common.model import Edit, Mutation, Operation
+from ..common.names import CATALOG_ID
 from ..project.open_pipeline import open_pipeline
 from ..schema.contract import Contract
+from ..schema.roles.looser_roles import looser_roles
 from ..storage.files import Files
 from ..storage.project_databases import ProjectDatabases
 from .project_restorer import Unrestorable
@@ -26,6 +28,9 @@ from .project_restorer import Unrestorable
 GRANT_TABLES = ("member", "link")
 #: Operations in one mutation.
 BATCH = 500
+NEWEST_CONTRACT = (
+    "SELECT document FROM contract WHERE name=(SELECT contract FROM project WHERE id=?) ORDER BY version DESC LIMIT 1"
+)
 
 
 def newest_access(restored: apsw.Connection, newest: apsw.Connection, project: str) -> Iterator[Operation]:
@@ -45,6 +50,20 @@ def newest_access(restored: apsw.Connection, newest: apsw.Connection, project: s
             if row != former.get(id):
                 values = {name: value for name, value in row.items() if name not in ("project", "id")}
                 yield Operation("s", table, (project, id), values)
+
+
+def looser_restored_roles(files: Files, folder: Path, newest: dict[str, Any]) -> tuple[str, ...]:
+    """The roles that may allow more in the restored project in `folder` than in the newest contract."""
+    restored = ProjectDatabases(files, folder, folder.name).contract()
+    if restored == newest or "x-access" not in restored:
+        return ()
+    return tuple(looser_roles(Contract.parse(restored), Contract.parse(newest)))
+
+
+def newest_contract(newest: apsw.Connection, project: str) -> dict[str, Any] | None:
+    """None unless the project is in the newest catalog and has a named contract."""
+    document = newest.execute(NEWEST_CONTRACT, (project,)).get
+    return None if document is None else dict(json.loads(document))
 
 
 def removed_webhooks(restored: apsw.Connection, newest: apsw.Connection) -> Iterator[Operation]:

@@ -108,11 +108,11 @@ class OperatorAccess:
         record, done = await restores.restore_as_new(project, point, name, self._identity.user, with_members)
         return RestoredProject(record.id, record.workspace, record.label, done.version, replaced=False)
 
-    async def restore_in_place(self, project: str, point: RestorePoint) -> RestoredProject:
+    async def restore_in_place(self, project: str, point: RestorePoint, old_access: bool) -> RestoredProject:
         """`project`: id or name."""
         restores = self._backup().restores
         record = self._services.catalog.projects.resolve(project)
-        done = await restores.restore_in_place(record, point)
+        done = await restores.restore_in_place(record, point, old_access)
         return RestoredProject(record.id, record.workspace, record.label, done.version, replaced=True)
 
     def _backup(self) -> Backup:

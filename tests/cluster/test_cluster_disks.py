@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import re
-import subprocess
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -15,6 +13,7 @@ import pytest
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_processes
 from tests.support.cluster_workload import Workload, wait_until_converged
 from tests.support.server_process import TIMEOUT
+from tests.support.small_disks import disks, fill
 
 RECOVERY_SECONDS = 20.0
 
@@ -24,34 +23,6 @@ def small(tmp_path: Path) -> Iterator[ClusterProcesses]:
     """Every node on a disk of 48 MB."""
     with disks(tmp_path), cluster_processes(tmp_path) as created:
         yield created
-
-
-@contextmanager
-def disks(folder: Path) -> Iterator[None]:
-    places = [folder / name for name in "abc"]
-    mounted: list[Path] = []
-    try:
-        for place in places:
-            place.mkdir()
-            subprocess.run(["mount", "-t", "tmpfs", "-o", "size=48m", "none", str(place)], check=True)
-            mounted.append(place)
-        yield
-    finally:
-        for place in mounted:
-            subprocess.run(["umount", "--lazy", str(place)], check=True)
-
-
-def fill(node: NodeProcess) -> Path:
-    """Fill the node's disk. Returns the file that does."""
-    ballast = node.data / "ballast"
-    with ballast.open("wb", buffering=0) as file:
-        for size in (1 << 20, 4096):
-            try:
-                while file.write(bytes(size)) == size:
-                    pass
-            except OSError:
-                continue
-    return ballast
 
 
 def wait_until_unready(node: NodeProcess) -> None:
@@ -70,7 +41,7 @@ def test_a_node_with_a_full_disk_stops_no_other_and_recovers(small: ClusterProce
         workload.wait_for_acks(20)
         leader = small.leader()
         full = leader if who == "leader" else next(node for node in small.nodes.values() if node is not leader)
-        ballast = fill(full)
+        ballast = fill(full.data)
         assert workload.wait_for_acks(20) < RECOVERY_SECONDS
         wait_until_unready(full)
         ballast.unlink()

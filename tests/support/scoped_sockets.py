@@ -56,6 +56,19 @@ def open_scope(server: ServerThread, project: str, token: str, only: Any = None)
         yield socket
 
 
+def follow(socket: LiveSocket, loaded: LoadedScope, version: int) -> Rows:
+    """The rows of the file after the feed has reached a version, without empty tables."""
+    rows = copy.deepcopy(loaded.rows)
+    cursor = loaded.hello["cursor"]
+    while cursor < version:
+        message = socket.receive()
+        assert (message["type"], message.get("from")) == ("commits", cursor), message
+        for commit in message["commits"]:
+            apply_changes(rows, commit["changes"])
+        cursor = message["to"]
+    return not_empty(rows)
+
+
 def check_convergence(servers: Sequence[ServerThread], seed: int, steps: int) -> None:
     """Write at random, while clients follow their scopes at any of the servers. Others load theirs on the way, and
     connect at the end. Each must have the rows of its scope at every version."""

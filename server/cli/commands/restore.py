@@ -6,7 +6,7 @@ import asyncio
 import sys
 from datetime import datetime
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import click
 from rich.console import Console
@@ -59,7 +59,8 @@ class Timestamp(click.ParamType[int]):
 @click.option(
     "--old-access",
     is_flag=True,
-    help="When restoring all projects with --at, also restore the members, links and public access of that time.",
+    help="When restoring all projects with --at, also restore the members, links and public access of that time. "
+    "With --replace, accept roles that allow more than now.",
 )
 @click.option(
     "--url", "--server", "url", envvar="SHARELITE_URL", help="Restore into this running server instead of DATA."
@@ -104,8 +105,8 @@ def restore(
         raise click.UsageError("choose a --project, or give only DATA to restore all projects into that directory")
     if replace and with_members:
         raise click.UsageError("a replaced project keeps its members: omit --with-members")
-    if old_access and (project is not None or at is None):
-        raise click.UsageError("--old-access needs --at, and no --project")
+    if old_access and not replace and (project is not None or at is None):
+        raise click.UsageError("--old-access needs --replace, or --at and no --project")
     point = RestorePoint(version, at)
     if data is None:
         body = {
@@ -115,6 +116,7 @@ def restore(
             "name": name,
             "replace": replace,
             "with_members": with_members,
+            "old_access": old_access,
         }
         with RemoteServer(url or DEFAULT_URL, token) as server, Console(stderr=True).status("restoring"):
             restored = server.request("POST", "/v1/backup/restore", body, seconds=None)
@@ -128,8 +130,16 @@ def restore(
             with DirectoryLock(data):
                 done = restore_everything(open_backup(address), Files(), data, at, progress, old_access)
         else:
-            done = [asyncio.run(_restore_project(data, address, project, point, name, replace, with_members, progress))]
+            options = RestoreOptions(name, replace, with_members, old_access)
+            done = [asyncio.run(_restore_project(data, address, project, point, options, progress))]
     _print_report(data, done)
+
+
+class RestoreOptions(NamedTuple):
+    name: str | None
+    replace: bool
+    with_members: bool
+    old_access: bool
 
 
 class DirectSource:
@@ -147,29 +157,22 @@ class DirectSource:
 
 
 async def _restore_project(
-    data: Path,
-    address: str,
-    project: str,
-    point: RestorePoint,
-    name: str | None,
-    replace: bool,
-    with_members: bool,
-    progress: Progress,
+    data: Path, address: str, project: str, point: RestorePoint, options: RestoreOptions, progress: Progress
 ) -> RestoreOutcome:
     """Restore one project as the server would, with progress bars. A restored copy under a new id is not backed up
     here: the server does that when it runs."""
     source = DirectSource(address, progress)
-    app = create_app(data, backup=address if replace else None)
+    app = create_app(data, backup=address if options.replace else None)
     async with app.running():
         backend: Backend = app.state.backend
         if backend.services.backup is not None:
             restores = backend.services.backup.restores
             restores.source = source
             record = backend.catalog.projects.resolve(project)
-            done = await restores.restore_in_place(record, point)
+            done = await restores.restore_in_place(record, point, options.old_access)
         else:
             restores = RestoreService(backend.catalog, data, source, _skip_upload, lambda project: None)
-            record, done = await restores.restore_as_new(project, point, name, "restore", with_members)
+            record, done = await restores.restore_as_new(project, point, options.name, "restore", options.with_members)
         label = with_workspace(record.workspace, record.label)
         return RestoreOutcome(record.id, label, done.version, unreadable=done.unreadable)
 
@@ -190,6 +193,12 @@ def _print_report(data: Path, done: list[RestoreOutcome]) -> None:
             if each.is_later:
                 why = "its earlier history was dropped, so this is the oldest version that remains"
                 out.print(f"[bold yellow]{escape(each.name)}[/] is newer than the requested time: {why}")
+            if each.looser_roles:
+                roles = escape(", ".join(each.looser_roles))
+                advice = "Push the newest contract again before users can reach the server"
+                out.print(
+                    f"[bold yellow]{escape(each.name)}[/] has older rules, which may allow more: {roles}. {advice}"
+                )
     restored = sum(not (each.missing or each.problem) for each in done)
     out.print(f"[bold]{restored}[/] of {len(done)} projects restored; next: `sharelite serve {escape(str(data))}`")
     if any(each.problem for each in done):

@@ -18,7 +18,8 @@ routes = RouteList()
 class RestoreBody(Struct, forbid_unknown_fields=True):
     """`project`: id, name or `workspace/name` in the backup; `at`: milliseconds since 1970. `replace` restores in
     place. Otherwise a new, private project is created in the same workspace; it needs another `name` if its own is
-    taken, and gets the original's members only `with_members`."""
+    taken, and gets the original's members only `with_members`. `old_access`: replace the project even if its roles
+    may then allow more than now."""
 
     project: str
     version: Version | None = None
@@ -26,6 +27,7 @@ class RestoreBody(Struct, forbid_unknown_fields=True):
     name: str | None = None
     replace: bool = False
     with_members: bool = False
+    old_access: bool = False
 
 
 class BackupQuery(Struct):
@@ -55,7 +57,7 @@ async def restore(call: RouteCall, body: RestoreBody) -> RestoredProject:
         raise BadRequest("a replaced project keeps its members: omit `with_members`")
     point = RestorePoint(body.version, body.at)
     if body.replace:
-        return await call.operator.restore_in_place(body.project, point)
+        return await call.operator.restore_in_place(body.project, point, body.old_access)
     restored = await call.operator.restore_as_new(body.project, point, body.name, body.with_members)
     call.created(f"/v1/projects/{restored.id}")
     return restored
