@@ -89,7 +89,7 @@ def test_a_restored_server_gives_each_member_the_same_scope(tmp_path: Path) -> N
         assert {user: load_scope(server, site, user).rows for user in rows} == rows
 
 
-def test_a_restore_does_not_silently_bring_looser_rules_back(tmp_path: Path) -> None:  # A12
+def test_a_restore_does_not_silently_bring_looser_rules_back(tmp_path: Path) -> None:  # A14
     looser = copy.deepcopy(SITE)
     del looser["x-access"]["guest"]["element"]["hide"]
     with with_backup(tmp_path) as server:
