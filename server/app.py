@@ -31,6 +31,7 @@ from .api.http.leader_proxy import LeaderProxy, forwarded_request_handler
 from .api.http.middleware import RequestGuard
 from .api.http.routes.route_table import all_routes
 from .api.websocket.websockets import WebSockets
+from .assets.asset_service import ASSET_THREADS, AssetService
 from .backup.backup_scheduler import BackupScheduler
 from .backup.backup_worker import BackupWorker
 from .backup.restore_service import RestoreService
@@ -64,8 +65,10 @@ from .service.authorizer import Authorizer
 from .service.follower_requests import answer_follower
 from .service.leader_sql import SqlForLeader
 from .service.services import Backup, Services
+from .storage.assets.asset_store import AssetStore
 from .storage.directory_lock import DirectoryLock
 from .storage.files import Files
+from .storage.folder_store import open_store, shares_disk
 from .storage.node_identity import ClusterIdentity, NodeIdentity, finish_leaving, identity, in_cluster
 from .storage.snapshots.chunk_worker import ChunkWorker
 from .storage.snapshots.signed_urls import Signer, signer
@@ -110,6 +113,7 @@ def create_app(
     limits: Limits | None = None,
     snapshots: SnapshotPolicy | None = None,
     cluster: InCluster | None = None,
+    assets: str | None = None,
     backup: str | None = None,
     backup_policy: BackupPolicy | None = None,
     webhooks: WebhookPolicy | None = None,
@@ -126,6 +130,7 @@ def create_app(
         personal_workspaces  every user owns a workspace of their own
         cluster       the configuration of a cluster node
         snapshots     when snapshots are published, and how long they are kept
+        assets        a folder or S3 bucket for the files that rows refer to (default: in `data`; a cluster needs one)
         backup        a folder or S3 bucket for backups; `backup_policy`: when they run and how long they are kept
         webhooks      the private networks that webhooks may reach, and their timing
 
@@ -145,6 +150,7 @@ def create_app(
         personal_workspaces=personal_workspaces,
         limits=limits.for_one_user() if authenticate is local else limits,
         snapshots=snapshots or SnapshotPolicy(),
+        assets=assets,
         backup=backup,
         backup_policy=backup_policy or BackupPolicy(),
         webhooks=webhooks or WebhookPolicy(),
@@ -310,13 +316,14 @@ class Sharelite(Starlette):
         imports = ImportService(catalog, files, data, workers, settings.limits)
         exports = ExportService(files, data, settings.limits)
         scope_files = ScopeFiles(files, data, settings.limits)
+        assets = await self._assets(catalog, stack)
         texts = TextCompaction(catalog)
         backup = None if settings.backup is None else self._backup(settings.backup, node)
         webhooks = stack.enter_context(closing(WebhookService(catalog, settings.webhooks, settings.limits)))
         authorizer = Authorizer(self._authenticate, catalog, settings.limits, settings.personal_workspaces)
         services = Services(
-            catalog, authorizer, self.metrics, signer, node, imports, exports, scope_files, texts, backup, webhooks,
-            settings.limits,
+            catalog, authorizer, self.metrics, signer, node, imports, exports, scope_files, assets, texts, backup,
+            webhooks, settings.limits,
         )  # fmt: skip
         sockets = WebSockets(services, settings)
         backend = Backend(services, sockets, settings)
@@ -342,6 +349,17 @@ class Sharelite(Starlette):
             job.start()
             stack.push_async_callback(job.close)
         return backend
+
+    async def _assets(self, catalog: Catalog, stack: AsyncExitStack) -> AssetService:
+        settings = self.settings
+        address = settings.assets or (str(settings.data / "assets") if self._cluster is None else None)
+        threads = ThreadPoolExecutor(ASSET_THREADS, "assets")
+        stack.push_async_callback(asyncio.to_thread, threads.shutdown, cancel_futures=True)
+        if address is None:
+            return AssetService(catalog, None, threads, settings.limits, None)
+        store = AssetStore(await asyncio.to_thread(open_store, address))
+        data_disk = settings.data if shares_disk(address, settings.data) else None
+        return AssetService(catalog, store, threads, settings.limits, data_disk)
 
     def _backup(self, address: str, node: Node) -> Backup:
         catalog = node.catalog

@@ -22,7 +22,7 @@ class Limits(Struct, frozen=True):
 
     # The default quotas; None is unlimited. Like the next three limits, they do not apply to the workspace `default`.
     quota_projects: Annotated[int | None, "Projects of a workspace"] = 10_000
-    quota_bytes: Annotated[int | None, "Rows and history of a workspace"] = 10 * GIB
+    quota_bytes: Annotated[int | None, "Rows, history and assets of a workspace"] = 10 * GIB
     quota_open_projects: Annotated[int | None, "Projects of a workspace in use on one node"] = 250
     quota_connections: Annotated[int | None, "Sockets and event streams of a workspace on one node"] = 5_000
     workspace_share: Annotated[float, "The part of each total that one workspace can use, up to 1"] = 0.75
@@ -38,6 +38,12 @@ class Limits(Struct, frozen=True):
     csv_file: Annotated[int, "A CSV file that is added to a table"] = 8 * MIB
     file: Annotated[int, "A file to import"] = 4 * GIB
     piece: Annotated[int, "One uploaded part of such a file"] = 8 * MIB
+    asset: Annotated[int, "One asset: a file or a folder that rows refer to"] = 64 * GIB
+    project_assets: Annotated[int, "All assets of a project"] = 256 * GIB
+    assets: Annotated[int, "Their number"] = 20_000
+    asset_pieces: Annotated[int, "Pieces of assets that are received at once, with 4 MiB each"] = 16
+    asset_pieces_per_user: Annotated[int, "The same for one client"] = 4
+    asset_reserve: Annotated[int, "Free space on the data disk that assets leave for commits"] = GIB
     imports: Annotated[int, "Unfinished imports of a user"] = 16
     running_imports: Annotated[int, "Databases that are converted at once, and as many CSV files"] = 2
     exports: Annotated[int, "Open exports, each with a process and a copy"] = 32
@@ -168,6 +174,8 @@ class Settings(Struct, frozen=True):
     personal_workspaces: bool = False
     limits: Limits = Limits()
     snapshots: SnapshotPolicy = SnapshotPolicy()
+    #: Where assets are stored (`storage/object_store.py`). None: in the data directory, and in a cluster nowhere.
+    assets: str | None = None
     #: Where backups go (`storage/object_store.py`). None: no backups.
     backup: str | None = None
     backup_policy: BackupPolicy = BackupPolicy()

@@ -26,6 +26,7 @@ SERVER_LAYERS: Layers = (
     ("service",),
     ("replication",),
     ("transfer", "backup", "webhooks"),
+    ("assets",),
     ("catalog",),
     ("project", "access"),
     ("pipeline",),

@@ -11,7 +11,7 @@ from ..config import BackupPolicy
 from ..platforms import system
 from ..processes.worker_process import Request, serve
 from ..storage.files import Files
-from ..storage.folder_store import open_backup
+from ..storage.folder_store import open_store
 from .backup_layout import BackupIndex
 from .garbage_collection import sweep_if_due
 from .project_restorer import RestoreResult, fetch_rows, find_project
@@ -42,25 +42,25 @@ class BackupOperations:
         self._get_uploader().delete_missed(self._data / "catalog")
 
     def sweep(self, request: Request) -> int:
-        return sweep_if_due(open_backup(self._address), self._policy)
+        return sweep_if_due(open_store(self._address), self._policy)
 
     def fetch_rows(self, request: Request, project: str) -> int:
-        return fetch_rows(open_backup(self._address), Files(), project, self._data / "projects" / project)
+        return fetch_rows(open_store(self._address), Files(), project, self._data / "projects" / project)
 
     def reports(self, request: Request, projects: list[str]) -> dict[str, UploadReport]:
         return self._get_uploader().reports(projects)
 
     def find(self, request: Request, project: str) -> BackupIndex:
-        return find_project(open_backup(self._address), project)
+        return find_project(open_store(self._address), project)
 
     def restore(self, request: Request, restore_request: RestoreRequest) -> RestoreResult:
-        return restore_request.run(open_backup(self._address))
+        return restore_request.run(open_store(self._address))
 
     def _get_uploader(self) -> Uploader:
         """Created on first use, so that an invalid address is reported to the caller."""
         with self._lock:
             if self._uploader is None:
-                self._uploader = Uploader(open_backup(self._address), Files(), self._data, self._policy)
+                self._uploader = Uploader(open_store(self._address), Files(), self._data, self._policy)
             return self._uploader
 
 

@@ -92,6 +92,19 @@ CONTRACT: dict[str, Any] = {
                 },
             },
         },
+        # Assets count for the workspace, because forks share them.
+        "asset_usage": {
+            "type": "array",
+            "x-sql": {"key": "workspace"},
+            "items": {
+                "type": "object",
+                "required": ["workspace", "bytes"],
+                "properties": {
+                    "workspace": {"type": "string", "x-sql": {"references": "workspace", "onDelete": "cascade"}},
+                    "bytes": {"type": "integer"},
+                },
+            },
+        },
         "contract": {
             "type": "array",
             "x-sql": {"key": ["name", "version"]},

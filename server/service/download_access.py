@@ -38,16 +38,18 @@ class SnapshotGone(ShareliteError):
 
 
 class SignedAccess(ProjectAccess):
-    """The access that the signed URL of a snapshot gives until `expires`. It has no user."""
+    """The access that a URL gives to one snapshot or asset, until `expires` (seconds since 1970). It has no user."""
 
-    def __init__(self, services: Services, record: ProjectRecord, expires: int) -> None:
+    def __init__(self, services: Services, record: ProjectRecord, expires: int | None, action: ProjectAction) -> None:
         super().__init__(services, ANONYMOUS_IDENTITY, record)
         self.expires = expires
         self.is_guest = True
+        self._action = action
 
     @staticmethod
     async def verify(services: Services, project: str, file: str, signature: str) -> SignedAccess:
-        """Raises SignatureInvalid before the project is looked up, which would reveal whether it exists; NotFound."""
+        """For a snapshot. Raises SignatureInvalid before the project is looked up, which would reveal whether it
+        exists; NotFound."""
         signed = services.signer.check(project, file, signature, time.time())
 
         def find() -> ProjectRecord:
@@ -57,12 +59,13 @@ class SignedAccess(ProjectAccess):
             return record
 
         try:
-            return SignedAccess(services, await services.catalog.look_up(find), signed.expires)
+            record = await services.catalog.look_up(find)
         except Unauthenticated:
             raise SignatureInvalid("the access that this URL came from has changed") from None
+        return SignedAccess(services, record, signed.expires, ProjectAction.READ_SNAPSHOT)
 
     def require(self, action: ProjectAction) -> ProjectRights:
-        if action is not ProjectAction.READ_SNAPSHOT:
+        if action is not self._action:
             raise Forbidden(action.role, None)
         return ProjectRights(READER, reads_everything=True, writes=False)
 

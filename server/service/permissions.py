@@ -36,10 +36,14 @@ class ProjectAction(Enum):
     FOLLOW = "reader", "read whole commits"
     DOWNLOAD = "reader", "get the database, exports, and the URLs of snapshots"
     READ_SNAPSHOT = "reader", "read the file of a snapshot; its signed URL is sufficient"
+    VIEW_ASSETS = "reader", "get the states and URLs of assets"
+    READ_ASSET = "reader", "read the files of an asset; its signed URL is sufficient"
     READ_HISTORY = "reader", "list commits, named versions and differences"
     COPY = "reader", "fork it, or merge it into another project"
     MUTATE = "editor", "send mutations; a role of the contract may within its rules"
     WRITE = "editor", "write rows with SQL, and import CSV"
+    ADD_ASSETS = "editor", "upload assets"
+    LIST_ASSETS = "editor", "list all assets"
     NAME_VERSIONS = "editor", "name versions, and change or remove the names"
     ROLL_BACK = "editor", "restore the rows of a version"
     MERGE = "editor", "merge another project into it"
@@ -47,6 +51,7 @@ class ProjectAction(Enum):
     UPDATE = "owner", "change its title, metadata and name, and make it public"
     SHARE = "owner", "list and change its members and links"
     DROP_HISTORY = "owner", "drop its history before a version"
+    REMOVE_ASSETS = "owner", "remove and prune its assets"
     DELETE = "owner", "delete it"
 
     def __init__(self, role: Literal["any", "reader", "editor", "owner"], description: str) -> None:

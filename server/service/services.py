@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import NamedTuple
 
+from ..assets.asset_service import AssetService
 from ..backup.backup_scheduler import BackupScheduler
 from ..backup.restore_service import RestoreService
 from ..catalog.catalog import Catalog
@@ -45,6 +46,7 @@ class Services:
         imports: ImportService,
         exports: ExportService,
         scope_files: ScopeFiles,
+        assets: AssetService,
         texts: TextCompaction,
         backup: Backup | None,
         webhooks: WebhookService,
@@ -58,6 +60,7 @@ class Services:
         self.imports = imports
         self.exports = exports
         self.scope_files = scope_files
+        self.assets = assets
         self.texts = texts
         self.backup = backup
         self.webhooks = webhooks

@@ -32,8 +32,8 @@ class ForkOrigin(NamedTuple):
 
 
 class WorkspaceUsage(Struct, frozen=True):
-    """`bytes`: rows, history and unfinished imports, a few seconds ago. `open_projects` and `connections` (sockets and
-    event streams) are those of the node that answers."""
+    """`bytes`: rows, history, assets and unfinished imports, a few seconds ago. `open_projects` and `connections`
+    (sockets and event streams) are those of the node that answers."""
 
     projects: int
     bytes: int

@@ -1,4 +1,4 @@
-"""Store backups in a folder. `open_backup` chooses between this and an S3 bucket."""
+"""Stores objects in a folder. `open_store` chooses between this and an S3 bucket."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ UNFINISHED = ".unfinished"
 UNFINISHED_SECONDS = 86_400.0
 
 
-def open_backup(address: str) -> ObjectStore:
-    """Open a backup by its address (see `object_store.parse_address`). Raises ObjectStoreError."""
+def open_store(address: str) -> ObjectStore:
+    """Open a store by its address (see `object_store.parse_address`). Raises ObjectStoreError."""
     location = parse_address(address)
     if location.bucket:
         from .s3_store import S3Store  # importing boto3 takes half a second
@@ -29,8 +29,17 @@ def open_backup(address: str) -> ObjectStore:
     return FolderStore(Path(address.removeprefix("file://")))
 
 
+def shares_disk(address: str, path: Path) -> bool:
+    """Whether a store is a folder on the same file system as an existing path. The folder need not exist yet."""
+    if parse_address(address).bucket:
+        return False
+    folder = Path(address.removeprefix("file://")).absolute()
+    existing = next((each for each in (folder, *folder.parents) if each.exists()), None)
+    return existing is not None and existing.stat().st_dev == path.stat().st_dev
+
+
 class FolderStore:
-    """A backup in a folder, which should be on a different disk."""
+    """An `ObjectStore` with one file for each object."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
@@ -38,9 +47,13 @@ class FolderStore:
         self.address = str(folder)
 
     def get(self, name: str) -> bytes:
+        return self.read(name, 0, -1)
+
+    def read(self, name: str, start: int, length: int) -> bytes:
         try:
-            with system.using(path := self._path(name)):
-                return path.read_bytes()
+            with system.using(path := self._path(name)), path.open("rb") as file:
+                file.seek(start)
+                return file.read(length)
         except (FileNotFoundError, NotADirectoryError):
             raise ObjectNotFound(name) from None
         except OSError as problem:
@@ -78,8 +91,8 @@ class FolderStore:
         start = self._folder / prefix.rpartition("/")[0]
         for folder, folders, files in os.walk(start, onerror=self._on_walk_error):
             folders[:] = sorted(each for each in folders if each != UNFINISHED)
-            for file in sorted(files):
-                name = (Path(folder) / file).relative_to(self._folder).as_posix()
+            parent = "".join(f"{part}/" for part in Path(folder).relative_to(self._folder).parts)
+            for name in sorted(parent + file for file in files):
                 # Other names are not objects: .DS_Store of macOS, the locks of Windows.
                 if name.startswith(prefix) and NAME.match(name) and (found := self.stat(name)) is not None:
                     yield found

@@ -1,4 +1,4 @@
-"""Interface to backup storage: an S3 bucket or a folder (SPEC A1).
+"""Interface to the storage of backups and assets: an S3 bucket or a folder (SPEC A1).
 
 Writes are atomic: an object is either complete or absent. `folder_store.py` and `s3_store.py` implement the interface.
 """
@@ -23,7 +23,7 @@ S = TypeVar("S")
 
 
 class ObjectStoreError(ShareliteError):
-    """The backup cannot be used now. The message includes what to do about it."""
+    """The store cannot be used now. The message includes what to do about it."""
 
     code = "backup"
 
@@ -33,14 +33,14 @@ class ObjectStoreError(ShareliteError):
         self.advice = advice
 
     def __str__(self) -> str:
-        return f"the backup {self.where}: {self.why}" + (f"; {self.advice}" if self.advice else "")
+        return f"{self.where}: {self.why}" + (f"; {self.advice}" if self.advice else "")
 
 
 class ObjectNotFound(NotFound):
     """The object does not exist."""
 
     def __init__(self, name: str) -> None:
-        super().__init__("object in the backup", name)
+        super().__init__("stored object", name)
 
 
 class StoredObject(Struct, frozen=True):
@@ -52,7 +52,7 @@ class StoredObject(Struct, frozen=True):
 
 
 class StoreAddress(Struct, frozen=True):
-    """Location of a backup. Without a bucket, it is a folder."""
+    """Location of a store. Without a bucket, it is a folder."""
 
     address: str
     bucket: str = ""
@@ -82,8 +82,7 @@ def parse_address(address: str) -> StoreAddress:
 
 
 class ObjectStore(Protocol):
-    """Backup storage. Thread-safe. All methods raise ObjectStoreError if the storage cannot be reached or rejects a
-    request."""
+    """Thread-safe. All methods raise ObjectStoreError if the storage cannot be reached or rejects a request."""
 
     @property
     def address(self) -> str:
@@ -91,6 +90,9 @@ class ObjectStore(Protocol):
 
     def get(self, name: str) -> bytes:
         """Read an object. Raises ObjectNotFound."""
+
+    def read(self, name: str, start: int, length: int) -> bytes:
+        """Read at least one byte of an object; the result is shorter if it ends earlier. Raises ObjectNotFound."""
 
     def put(self, name: str, content: bytes) -> None:
         """Create or replace an object, durably."""

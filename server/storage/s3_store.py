@@ -1,4 +1,4 @@
-"""A backup in an S3 bucket.
+"""Stores objects in an S3 bucket.
 
 Uses only GET, PUT, HEAD, LIST and DELETE, and no object versions, so that any S3-compatible store works. boto3 finds
 the credentials as usual: environment, profile or instance role.
@@ -50,8 +50,8 @@ ADVICE = {
     "PermanentRedirect": "add the region of the bucket (?region=...), or try ?path-style=no",
     "301": "add the region of the bucket: ?region=...",
     "IllegalLocationConstraintException": "add the region of the bucket: ?region=...",
-    "SlowDown": "the store limits requests; the backup is retried later",
-    "503": "the store is overloaded or down; the backup is retried later",
+    "SlowDown": "the store limits requests; try again later",
+    "503": "the store is overloaded or down; try again later",
     "QuotaExceeded": "the quota is used up; increase it, or keep fewer snapshots",
 }
 
@@ -85,12 +85,20 @@ class S3Store:
     def get(self, name: str) -> bytes:
         return self._request(lambda: self._read(name), name)
 
-    def _read(self, name: str) -> bytes:
+    def read(self, name: str, start: int, length: int) -> bytes:
+        return self._request(lambda: self._read(name, Range=f"bytes={start}-{start + length - 1}"), name)
+
+    def _read(self, name: str, **options: str) -> bytes:
         """Read an object, retrying if the response breaks off."""
         for attempt in range(1, BODY_ATTEMPTS + 1):
             try:
-                content: bytes = self._client.get_object(Bucket=self._bucket, Key=self._key(name))["Body"].read()
+                response = self._client.get_object(Bucket=self._bucket, Key=self._key(name), **options)
+                content: bytes = response["Body"].read()
                 return content
+            except ClientError as problem:
+                if problem.response.get("Error", {}).get("Code") != "InvalidRange":
+                    raise
+                return b""
             except INTERRUPTED_ERRORS as problem:
                 if attempt == BODY_ATTEMPTS or isinstance(problem, ConnectTimeoutError):
                     raise

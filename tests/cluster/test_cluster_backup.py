@@ -9,7 +9,7 @@ import pytest
 
 from sharelite.backup.backup_check import verify_restore
 from sharelite.config import BackupPolicy, SnapshotPolicy
-from sharelite.storage.folder_store import open_backup
+from sharelite.storage.folder_store import open_store
 from tests.support.backup_stores import wait_for_backup
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.replicas import push, texts, write
@@ -29,7 +29,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessClust
 
 
 def test_a_new_leader_continues_the_backup(cluster: InProcessCluster, tmp_path: Path) -> None:  # A1
-    backup = open_backup(str(cluster.folder / "kept"))
+    backup = open_store(str(cluster.folder / "kept"))
     project = cluster.project()
     leaders = set()
     for counter, name in enumerate(("b", "c"), 1):
@@ -44,7 +44,7 @@ def test_a_new_leader_continues_the_backup(cluster: InProcessCluster, tmp_path: 
 
 
 def test_a_restored_project_exists_on_every_node(cluster: InProcessCluster) -> None:  # A3
-    backup = open_backup(str(cluster.folder / "kept"))
+    backup = open_store(str(cluster.folder / "kept"))
     project = cluster.project()
     for counter in (1, 2, 3):
         write(cluster, "b", project, f"text {counter}", counter=counter)

@@ -12,7 +12,7 @@ import pytest
 from sharelite.common.names import CATALOG_ID
 from sharelite.config import BackupPolicy
 from sharelite.replication import file_copies
-from sharelite.storage.folder_store import open_backup
+from sharelite.storage.folder_store import open_store
 from tests.http.test_dropped_history import contract
 from tests.support.backup_stores import backup_index
 from tests.support.cluster_processes import ClusterProcesses, cluster_processes
@@ -145,7 +145,7 @@ def test_a_project_without_its_history_is_restored_to_all_nodes(tmp_path: Path) 
         write(cluster, "a", project, "one")
         write(cluster, "a", project, "two", counter=2)
         drop(cluster, project, 2)
-        wait_for(lambda: (index := backup_index(open_backup(backup), project)) and index.start and index.version == 3)
+        wait_for(lambda: (index := backup_index(open_store(backup), project)) and index.start and index.version == 3)
         answer = cluster["a"].http.post("/v1/backup/restore", json={"project": project, "name": "restored"})
         restored = answer.raise_for_status().json()["id"]
         assert write(cluster, "b", restored, "one") == 2

@@ -16,7 +16,7 @@ from sharelite.config import BackupPolicy
 from sharelite.replication.catch_up import PAGE_BYTES
 from sharelite.replication.file_copies import FetchLog
 from sharelite.replication.replica_folders import WITHDRAWN_FOLDER
-from sharelite.storage.folder_store import open_backup
+from sharelite.storage.folder_store import open_store
 from tests.support.backup_stores import wait_for_backup
 from tests.support.import_export import import_file
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
@@ -152,7 +152,7 @@ def test_a_project_without_a_majority_is_restored_as_its_error_says(tmp_path: Pa
     policy = BackupPolicy(quiet_seconds=0.05)
     with in_process_cluster(tmp_path, backup=str(tmp_path / "backup"), backup_policy=policy) as cluster:
         project, _ = without_majority(cluster)
-        wait_for_backup(open_backup(str(tmp_path / "backup")), project, 3)
+        wait_for_backup(open_store(str(tmp_path / "backup")), project, 3)
         node = cluster[followers(cluster)[0]]
         message = node.http.get(f"/v1/projects/{project}/commits").json()["error"]["message"]
         command = message.split("`")[1].replace("URL", node.url).split()[1:]

@@ -21,7 +21,7 @@ import pytest
 from websockets.exceptions import ConnectionClosed
 
 import sharelite
-from sharelite.storage.folder_store import open_backup
+from sharelite.storage.folder_store import open_store
 from tests.support.backup_stores import backup_index, make_bucket, s3_server
 from tests.support.cluster_processes import cluster_processes
 from tests.support.raw_client import RawClient
@@ -159,7 +159,7 @@ def test_a_server_is_restored_from_its_backup(backup: str, folder: Path, tmp_pat
     with RunningServer(tmp_path / "data", "--backup", backup) as lost:
         project = lost.create("项目", NOTES)
         sql(lost, project, "INSERT INTO note(id, text) VALUES ('a', '牛奶')")
-        store = open_backup(backup)
+        store = open_store(backup)
         wait_for(lambda: (index := backup_index(store, project)) and index.version == 2, TIMEOUT)
     command("restore", folder / project, "--backup", backup)
     with Server(folder / project) as restored:

@@ -24,7 +24,7 @@ from sharelite.backup.uploader import BackupConflict, BackupIndexChanged, Upload
 from sharelite.common.names import CATALOG_ID
 from sharelite.config import BackupPolicy, SnapshotPolicy
 from sharelite.storage.files import Files
-from sharelite.storage.folder_store import FolderStore, open_backup
+from sharelite.storage.folder_store import FolderStore, open_store
 from sharelite.storage.object_store import ObjectStore, ObjectStoreError, StoredObject
 from tests.support.backup_stores import credentials
 from tests.support.server_process import ROOT
@@ -58,6 +58,9 @@ class FailingStore:
 
     def get(self, name: str) -> bytes:
         return self._backup.get(name)
+
+    def read(self, name: str, start: int, length: int) -> bytes:
+        return self._backup.read(name, start, length)
 
     def stat(self, name: str) -> StoredObject | None:
         return self._backup.stat(name)
@@ -112,7 +115,7 @@ def test_an_upload_killed_at_any_step_keeps_the_old_backup_and_resumes(
 ) -> None:  # A7
     found = set()
     for number in range(1, 100):
-        backup = open_backup(str(tmp_path / f"kept{number}"))
+        backup = open_store(str(tmp_path / f"kept{number}"))
         two_versions.upload(backup, 2)
         failing = FailingStore(backup, number)
         try:
@@ -129,7 +132,7 @@ def test_an_upload_killed_at_any_step_keeps_the_old_backup_and_resumes(
 def test_a_garbage_collection_killed_at_any_step_removes_nothing_in_use(
     two_versions: TwoVersions, tmp_path: Path
 ) -> None:  # A7
-    backup = open_backup(str(tmp_path / "kept"))
+    backup = open_store(str(tmp_path / "kept"))
     two_versions.upload(backup, 2)
     two_versions.upload(backup, 3)
     backup.put("chunks/aa/" + "aa" * 32, b"")
@@ -160,7 +163,7 @@ class InterleavingStore(FolderStore):
 
 
 def test_a_former_leader_does_not_overwrite_a_newer_backup(two_versions: TwoVersions, tmp_path: Path) -> None:  # A6
-    backup = open_backup(str(tmp_path / "kept"))
+    backup = open_store(str(tmp_path / "kept"))
     slow = InterleavingStore(tmp_path / "kept", lambda: two_versions.upload(backup, 3))
     with pytest.raises(BackupIndexChanged, match="another server has backed up"):
         two_versions.upload(slow, 2)
@@ -170,7 +173,7 @@ def test_a_former_leader_does_not_overwrite_a_newer_backup(two_versions: TwoVers
 def test_an_upload_keeps_the_mark_of_a_project_that_was_deleted_meanwhile(
     two_versions: TwoVersions, tmp_path: Path
 ) -> None:  # A6
-    backup = open_backup(str(tmp_path / "kept"))
+    backup = open_store(str(tmp_path / "kept"))
     two_versions.upload(backup, 2)
     slow = InterleavingStore(tmp_path / "kept", lambda: two_versions.uploader(backup, 3).delete(two_versions.project))
     with pytest.raises(BackupIndexChanged):
@@ -179,7 +182,7 @@ def test_an_upload_keeps_the_mark_of_a_project_that_was_deleted_meanwhile(
 
 
 def test_a_replaced_log_stays_in_the_backup_until_it_is_old(two_versions: TwoVersions, tmp_path: Path) -> None:  # A8
-    backup = open_backup(str(tmp_path / "kept"))
+    backup = open_store(str(tmp_path / "kept"))
     two_versions.upload(backup, 2)
     there = find_project(backup, two_versions.project)
     replaced = FormerLog("e" * 32, 0, there.log, ())  # so long ago by the clock of this server
@@ -193,7 +196,7 @@ def test_a_replaced_log_stays_in_the_backup_until_it_is_old(two_versions: TwoVer
 
 @pytest.mark.long
 def test_a_restore_in_place_killed_at_any_step_is_atomic(two_versions: TwoVersions, tmp_path: Path) -> None:  # A7
-    two_versions.upload(open_backup(str(tmp_path / "kept")), 3)
+    two_versions.upload(open_store(str(tmp_path / "kept")), 3)
     run = [sys.executable, "-m", "tests.support.restore_crashes", str(tmp_path), str(two_versions.folder / "at2")]
     run += [str(tmp_path / "kept"), two_versions.project]
     done = subprocess.run(run, cwd=ROOT, capture_output=True, text=True, timeout=250)
@@ -207,7 +210,7 @@ def test_a_restore_in_place_killed_at_any_step_is_atomic(two_versions: TwoVersio
 
 
 def test_stale_reads_of_the_backup_store_lose_no_data(two_versions: TwoVersions, tmp_path: Path) -> None:  # A7
-    backup = open_backup(str(tmp_path / "kept"))
+    backup = open_store(str(tmp_path / "kept"))
     two_versions.upload(backup, 2)
     old = backup.get(index_key(two_versions.project))
     uploader = two_versions.uploader(backup, 3)
@@ -219,7 +222,7 @@ def test_stale_reads_of_the_backup_store_lose_no_data(two_versions: TwoVersions,
 
 def test_a_different_log_does_not_overwrite_the_backup(two_versions: TwoVersions, tmp_path: Path) -> None:  # A6
     """For example from an older copy of a data directory, or from a server that started with an empty disk."""
-    backup = open_backup(str(tmp_path / "kept"))
+    backup = open_store(str(tmp_path / "kept"))
     two_versions.upload(backup, 3)
     before = backup.get(index_key(two_versions.project))
     with pytest.raises(BackupConflict, match="is at entry .* is this data directory an older copy"):
@@ -235,7 +238,7 @@ def test_a_different_log_does_not_overwrite_the_backup(two_versions: TwoVersions
 def test_a_restore_uses_an_older_snapshot_if_the_newest_is_damaged(
     two_versions: TwoVersions, tmp_path: Path
 ) -> None:  # A3
-    backup = open_backup(str(tmp_path / "kept"))
+    backup = open_store(str(tmp_path / "kept"))
     two_versions.upload(backup, 2)
     two_versions.upload(backup, 3)
     there = find_project(backup, two_versions.project)
@@ -249,7 +252,7 @@ def test_a_restore_uses_an_older_snapshot_if_the_newest_is_damaged(
 
 
 def test_a_restore_on_a_full_disk_fails_and_leaves_no_files(two_versions: TwoVersions, tmp_path: Path) -> None:  # A7
-    backup = open_backup(str(tmp_path / "kept"))
+    backup = open_store(str(tmp_path / "kept"))
     two_versions.upload(backup, 3)
     files = Files()
     files.make_folder(tmp_path / "mine")
@@ -291,7 +294,7 @@ def test_backup_store_errors_have_a_next_step(status: int, code: str, advice: st
         thread.start()
         try:
             with pytest.raises(ObjectStoreError, match=f"{code}: no; {advice}"):
-                open_backup(f"s3://b?endpoint=http://127.0.0.1:{server.server_port}").get("a")
+                open_store(f"s3://b?endpoint=http://127.0.0.1:{server.server_port}").get("a")
         finally:
             server.shutdown()
             thread.join()

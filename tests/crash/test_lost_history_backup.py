@@ -13,7 +13,7 @@ from sharelite.backup.project_restorer import no_progress
 from sharelite.backup.restore_all import restore_everything
 from sharelite.common.names import CATALOG_ID
 from sharelite.storage.files import Files
-from sharelite.storage.folder_store import open_backup
+from sharelite.storage.folder_store import open_store
 from tests.http.test_backup_restore import FAST_BACKUP, SNAPSHOTS, restore
 from tests.support.backup_stores import backup_index, wait_for_backup
 from tests.support.http_project import HttpProject, error
@@ -53,7 +53,7 @@ def test_a_project_continues_without_the_entry_that_holds_a_long_text(
         write(server, id, TEXT)
         shares_pieces = write(server, id, TEXT + "!")
         if was_backed_up:
-            wait_for_backup(open_backup(str(tmp_path / "kept")), id, shares_pieces)
+            wait_for_backup(open_store(str(tmp_path / "kept")), id, shares_pieces)
     damage_entry(tmp_path / "data" / "projects" / id / "log.db", "seq=(SELECT min(seq) FROM entries WHERE version=2)")
 
     with with_backup(tmp_path) as server:
@@ -66,12 +66,12 @@ def test_a_project_continues_without_the_entry_that_holds_a_long_text(
         assert server.http.get(f"{at}/commits?after={newest - 1}").status_code == 200
         assert server.http.get("/readyz").json()["history_lost"] == [id]
 
-        wait_for_backup(open_backup(str(tmp_path / "kept")), id, newest, snapshot=newest)
+        wait_for_backup(open_store(str(tmp_path / "kept")), id, newest, snapshot=newest)
         earlier = restore(server, project=id, name="earlier", version=2)
         assert earlier.is_success if was_backed_up else "lost to disk damage" in earlier.text
         restore(server, project=id, replace=True).raise_for_status()
         assert body(server, id) == prose(50_000, seed=1)
-        wait_for_backup(open_backup(str(tmp_path / "kept")), id, write(server, id, "continued"))
+        wait_for_backup(open_store(str(tmp_path / "kept")), id, write(server, id, "continued"))
 
 
 def test_damage_that_only_the_backup_reads_does_not_stop_it(tmp_path: Path) -> None:  # L7, A11
@@ -81,7 +81,7 @@ def test_damage_that_only_the_backup_reads_does_not_stop_it(tmp_path: Path) -> N
     damage_entry(tmp_path / "data" / "projects" / id / "log.db", "version=2")
 
     with with_backup(tmp_path) as server:
-        wait_for_backup(open_backup(str(tmp_path / "kept")), id, versions[-1])
+        wait_for_backup(open_store(str(tmp_path / "kept")), id, versions[-1])
         # The backup can read the rebuilt log while the project is still being opened.
         wait_for(lambda: server.http.get("/readyz").json().get("history_lost") == [id])
 
@@ -90,7 +90,7 @@ def test_a_server_whose_catalog_has_lost_an_entry_can_be_restored(tmp_path: Path
     with ServerThread(tmp_path / "data") as server:
         first = server.project("first")
     damage_entry(tmp_path / "data" / "catalog" / "log.db", "instr(body, ?)", first.encode())
-    backup = open_backup(str(tmp_path / "kept"))
+    backup = open_store(str(tmp_path / "kept"))
     with with_backup(tmp_path) as server:
         wait_for(lambda: server.http.get("/readyz").is_success and backup_index(backup, CATALOG_ID))
         second = server.project("second")

@@ -12,7 +12,7 @@ from typing import Any
 from sharelite.backup.project_restorer import no_progress
 from sharelite.backup.restore_all import restore_everything
 from sharelite.storage.files import Files
-from sharelite.storage.folder_store import open_backup
+from sharelite.storage.folder_store import open_store
 from tests.http.test_backup_restore import FAST_BACKUP, run
 from tests.support.backup_stores import wait_for_backup
 from tests.support.building_site import MARKER, OWNER, SITE, create_site
@@ -36,7 +36,7 @@ def backed_up_site(server: ServerThread, folder: Path) -> str:
     owner = Caller(server, OWNER)
     site = create_site(owner)
     version = owner.do("POST", f"projects/{site}/mutations", move_pipe("walls"))["version"]
-    wait_for_backup(open_backup(str(folder / "kept")), site, version)
+    wait_for_backup(open_store(str(folder / "kept")), site, version)
     wait_for(lambda: server.http.get("/readyz").json()["backup"]["waiting"] == 0)
     return site
 
@@ -84,7 +84,7 @@ def test_a_restored_server_gives_each_member_the_same_scope(tmp_path: Path) -> N
     with with_backup(tmp_path) as server:
         site = backed_up_site(server, tmp_path)
         rows = {user: load_scope(server, site, user).rows for user in ("gus", "con")}
-    restore_everything(open_backup(str(tmp_path / "kept")), Files(), tmp_path / "restored", None, no_progress)
+    restore_everything(open_store(str(tmp_path / "kept")), Files(), tmp_path / "restored", None, no_progress)
     with ServerThread(tmp_path / "restored", authenticate=login) as server:
         assert {user: load_scope(server, site, user).rows for user in rows} == rows
 
@@ -96,7 +96,7 @@ def test_a_restore_does_not_silently_bring_looser_rules_back(tmp_path: Path) -> 
         root = Caller(server, "root")
         root.do("PUT", "contracts/site", looser)
         site = root.create("acme", contract="site", title="Harbour")
-        wait_for_backup(open_backup(str(tmp_path / "kept")), site, 1)
+        wait_for_backup(open_store(str(tmp_path / "kept")), site, 1)
         then = time.time() + 0.002
         wait_for(lambda: time.time() > then + 0.002)
         root.do("PUT", "contracts/site", SITE)

@@ -23,7 +23,7 @@ from sharelite.backup.backup_layout import BackupIndex, encode, index_key
 from sharelite.backup.project_restorer import Unrestorable, find_project
 from sharelite.catalog.project_lifecycle import GRACE_SECONDS
 from sharelite.config import BackupPolicy, SnapshotPolicy
-from sharelite.storage.folder_store import open_backup
+from sharelite.storage.folder_store import open_store
 from tests.http.test_merge import fork, merge, request_merge
 from tests.support.backup_stores import backup_index, wait_for_backup
 from tests.support.foreign_databases import database_bytes
@@ -94,7 +94,7 @@ def test_a_project_is_restored_in_place_and_its_clients_continue(server: ServerT
     with server.open(project, cursor=4, epoch=epoch) as again:
         assert again.welcome["epoch"] != epoch
         assert again.receive()["type"] == "reset"
-    backup = open_backup(str(server.app.settings.backup))
+    backup = open_store(str(server.app.settings.backup))
     there = wait_for(lambda: (found := backup_index(backup, project)) and found.epoch != epoch and found)
     assert (there.epoch, [former.epoch for former in there.former]) == (again.welcome["epoch"], [epoch])
     replaced = int((server.app.settings.data / "projects" / project / "whole").read_text())
@@ -166,7 +166,7 @@ def test_an_invalid_restore_point_is_a_bad_request(server: ServerThread, point: 
 def test_a_project_can_be_restored_as_a_new_one(server: ServerThread) -> None:  # A3
     project = server.project("Taken")
     write_three_versions(server, project)
-    wait_for_backup(open_backup(str(server.app.settings.backup)), project, 4)
+    wait_for_backup(open_store(str(server.app.settings.backup)), project, 4)
     taken = restore(server, project="Taken")
     assert (taken.status_code, taken.json()["error"]["code"]) == (409, "already_exists")
     created = restore(server, project="Taken", name="Taken as it was").json()
@@ -179,7 +179,7 @@ def test_restored_projects_are_named_with_their_workspace(tmp_path: Path) -> Non
     kept = tmp_path / "kept"
     with ServerThread(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP) as server:
         project = server.http.post("/v1/workspaces/acme/projects", json={"name": "Plan"}).json()["id"]
-        wait_for_backup(open_backup(str(kept)), project, 1)
+        wait_for_backup(open_store(str(kept)), project, 1)
         online = run("restore", "--url", server.url, "--project", "acme/Plan", "--as", "Copy")
     everything = run("restore", tmp_path / "all", "--backup", kept)
     one = run("restore", tmp_path / "one", "--backup", kept, "--project", "acme/Plan")
@@ -193,7 +193,7 @@ def test_restoring_as_a_new_project_does_not_change_the_backup(tmp_path: Path) -
     with ServerThread(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP) as server:
         project = server.project("Plan")
         write_three_versions(server, project)
-        backup = open_backup(str(kept))
+        backup = open_store(str(kept))
         wait_for_backup(backup, project, 4)
         assert run("restore", aside, "--backup", kept, "--project", "Plan", "--version", 2).exit_code == 0
         with ServerThread(
@@ -221,7 +221,7 @@ def create_shared(server: ServerThread, name: str) -> str:
 
 
 def test_a_restored_copy_is_private_and_gets_members_only_on_request(server: ServerThread) -> None:  # A13
-    backup = open_backup(str(server.app.settings.backup))
+    backup = open_store(str(server.app.settings.backup))
     project = create_shared(server, "Plan")
     wait_for(lambda: (there := backup_index(backup, project)) and len(there.members) == 2)
     server.http.delete(f"/v1/projects/{project}/members/bob").raise_for_status()
@@ -247,7 +247,7 @@ def test_restoring_everything_does_not_bring_revoked_access_back(tmp_path: Path)
         path = f"/v1/projects/{project}"
         link = server.http.post(f"{path}/links", json={"role": "reader"}).json()["id"]
         webhook = server.http.post(WEBHOOKS, json={"url": "https://example.com/hook"}).json()["id"]
-        wait_for_backup(open_backup(str(kept)), deleted, 1)
+        wait_for_backup(open_store(str(kept)), deleted, 1)
         then = time.time() + 0.002
         wait_for(lambda: time.time() > then + 0.002)
         server.http.delete(f"{WEBHOOKS}/{webhook}").raise_for_status()
@@ -275,7 +275,7 @@ def test_the_state_of_the_backup_is_paged(server: ServerThread, monkeypatch: pyt
     monkeypatch.setattr(backup_scheduler, "REMEMBERED_UPLOADS", 0)
     created = [server.project() for _ in range(3)]
     for project in created:
-        wait_for_backup(open_backup(str(server.app.settings.backup)), project, 1)
+        wait_for_backup(open_store(str(server.app.settings.backup)), project, 1)
     pages = [server.http.get("/v1/backup", params={"limit": 2}).json()]
     while pages[-1]["next"] is not None:
         pages.append(server.http.get("/v1/backup", params={"limit": 2, "after": pages[-1]["next"]}).json())
@@ -284,7 +284,7 @@ def test_the_state_of_the_backup_is_paged(server: ServerThread, monkeypatch: pyt
 
 
 def test_an_ambiguous_name_in_the_backup_is_rejected(tmp_path: Path) -> None:  # A3
-    backup = open_backup(str(tmp_path))
+    backup = open_store(str(tmp_path))
     for id, deleted in (("a", None), ("b", 1), ("c", None)):
         backup.put(index_key(id), encode(BackupIndex(1, id, "Plan", "e", deleted=deleted)))
     with pytest.raises(Unrestorable, match=r"use one of their ids: . \(version 0\), . \(version 0\)$"):
@@ -333,7 +333,7 @@ def test_a_whole_data_directory_is_restored_to_a_point_in_time(tmp_path: Path) -
         file = import_file(server.http, content, "From a file")["project"]
         fork = server.http.post("/v1/projects", json={"name": "Fork", "from": {"project": file}}).json()["id"]
         # The last upload at shutdown has a time limit, which may be too short to start the backup process too.
-        wait_for(lambda: backup_index(open_backup(str(kept)), fork), 120)
+        wait_for(lambda: backup_index(open_store(str(kept)), fork), 120)
         write_three_versions(server, fork)
     again = run("restore", tmp_path / "newest", "--backup", kept)
     assert again.exit_code == 0, again.output

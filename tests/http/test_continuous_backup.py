@@ -21,7 +21,7 @@ from sharelite.backup import backup_scheduler
 from sharelite.backup.backup_layout import BackupIndex, encode, index_key
 from sharelite.backup.backup_worker import BackupWorker
 from sharelite.config import BackupPolicy, Limits, SnapshotPolicy
-from sharelite.storage.folder_store import open_backup
+from sharelite.storage.folder_store import open_store
 from sharelite.storage.object_store import ObjectStore
 from tests.support.backup_stores import backup_index, make_bucket, s3_server, wait_for_backup
 from tests.support.server_thread import ServerThread
@@ -42,7 +42,7 @@ def server(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
 
 
 def backup_of(server: ServerThread) -> ObjectStore:
-    return open_backup(str(server.app.settings.backup))
+    return open_store(str(server.app.settings.backup))
 
 
 def note(server: ServerThread, project: str, text: str) -> None:
@@ -121,7 +121,7 @@ def test_missed_deletions_are_searched_once(tmp_path: Path, monkeypatch: pytest.
 
 def test_a_missed_deletion_is_found_after_a_restart(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # A1
     monkeypatch.setattr(backup_scheduler, "FIRST_SWEEP_SECONDS", 0.0)
-    backup = open_backup(str(tmp_path / "kept"))
+    backup = open_store(str(tmp_path / "kept"))
     with ServerThread(tmp_path / "data", backup=str(tmp_path / "kept"), backup_policy=FAST_BACKUP) as server:
         deleted = server.project()
         stays = server.project()
@@ -149,12 +149,12 @@ def test_an_unusable_backup_is_reported_and_delays_no_write(tmp_path: Path) -> N
     with ServerThread(tmp_path / "data", backup=str(place), backup_policy=FAST_BACKUP) as server:
         project = server.project()
         status = wait_for(lambda: server.http.get("/v1/backup").json()["problem"])
-        assert status == f"the backup {place}: Not a directory; check the disk and the permissions of the folder"
+        assert status == f"{place}: Not a directory; check the disk and the permissions of the folder"
         assert server.http.get("/readyz").json()["backup"]["failing"]
         assert "sharelite_backup_failing 1.0" in server.http.get("/metrics").text
         note(server, project, "one")
         place.unlink()
-        wait_for_backup(open_backup(str(place)), project, 2)
+        wait_for_backup(open_store(str(place)), project, 2)
         wait_for(lambda: not server.http.get("/readyz").json()["backup"]["failing"])
 
 

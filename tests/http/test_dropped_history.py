@@ -18,7 +18,7 @@ from sharelite.catalog.data_verifier import Verifier
 from sharelite.common.names import CATALOG_ID
 from sharelite.config import BackupPolicy
 from sharelite.storage.files import Files
-from sharelite.storage.folder_store import open_backup
+from sharelite.storage.folder_store import open_store
 from tests.http.test_merge import fork, merge, request_merge
 from tests.support.backup_stores import backup_index, wait_for_backup
 from tests.support.command_line import output_of
@@ -59,7 +59,7 @@ def drop(server: ServerThread, plan: HttpProject, before: int | str) -> int:
     answer = plan.http.delete(f"{plan.at}/history", params={"before": before})
     assert answer.status_code == 200, answer.text
     first = int(answer.json()["first_version"])
-    backup = open_backup(str(server.app.settings.backup))
+    backup = open_store(str(server.app.settings.backup))
     wait_for(lambda: is_erased(server.app.settings.data, plan.id))
     wait_for(lambda: (index := backup_index(backup, plan.id)) and index.start and index.start.version == first)
     return first
@@ -71,7 +71,7 @@ def restore(server: ServerThread, plan: HttpProject, **body: Any) -> Any:
 
 def test_dropped_values_leave_every_file_and_the_backup(server: ServerThread) -> None:  # H15
     data = server.app.settings.data
-    backup = open_backup(str(server.app.settings.backup))
+    backup = open_store(str(server.app.settings.backup))
     plan = HttpProject(server, contract())
     keys = [f"{number * 7919 % 400:03}" for number in range(400)]
     secret = keys[::2]
@@ -214,7 +214,7 @@ def test_the_rows_are_rebuilt_from_what_remains(tmp_path: Path) -> None:  # H14,
 
 def test_everything_is_restored_after_the_catalog_dropped_its_history(tmp_path: Path) -> None:  # H17, H20
     address = str(tmp_path / "backup")
-    backup = open_backup(address)
+    backup = open_store(address)
     with ServerThread(tmp_path / "data", backup=address, backup_policy=BACKUP) as server:
         too_early = time.time_ns() // 1_000_000 - 1
         plan = HttpProject(server, contract())
@@ -241,7 +241,7 @@ def test_restoring_everything_to_a_dropped_time_gives_the_oldest_version(tmp_pat
         for text in ("one", "two", "three"):
             plan.do(["s", "note", ["a"], {"text": text}])
         drop(server, plan, 3)
-    (outcome,) = restore_everything(open_backup(address), Files(), tmp_path / "restored", then, no_progress)
+    (outcome,) = restore_everything(open_store(address), Files(), tmp_path / "restored", then, no_progress)
     assert (outcome.problem, outcome.version, outcome.is_later) == ("", 3, True)
     with ServerThread(tmp_path / "restored") as server:
         assert HttpProject.existing(server, plan.id).rows(NOTES) == [["a", "two"]]
@@ -250,7 +250,7 @@ def test_restoring_everything_to_a_dropped_time_gives_the_oldest_version(tmp_pat
 def test_the_backup_keeps_the_newest_base_when_it_is_swept(
     server: ServerThread, plan: HttpProject, tmp_path: Path
 ) -> None:  # H17
-    backup = open_backup(str(server.app.settings.backup))
+    backup = open_store(str(server.app.settings.backup))
     drop(server, plan, 2)
     drop(server, plan, 3)
     wait_for(lambda: sweep(backup, BACKUP))

@@ -13,7 +13,7 @@ import pytest
 from sharelite.backup import backup_scheduler
 from sharelite.catalog.catalog import Catalog
 from sharelite.config import BackupPolicy, SnapshotPolicy
-from sharelite.storage.folder_store import open_backup
+from sharelite.storage.folder_store import open_store
 from sharelite.storage.object_store import ObjectStore
 from sharelite.storage.snapshots import chunk_store
 from tests.support.backup_stores import make_bucket, s3_server, wait_for_backup
@@ -82,7 +82,7 @@ def wait_until_erased_from(backup: ObjectStore) -> None:
 
 
 def test_dropped_history_leaves_the_backup(tmp_path: Path, kept: str) -> None:  # H15
-    backup = open_backup(kept)
+    backup = open_store(kept)
     with ServerThread(tmp_path / "data", backup=kept, backup_policy=BACKUP, snapshots=SNAPSHOTS) as server:
         plan = HttpProject(server, NOTES)
         wait_for_backup(backup, plan.id, plan.do(["s", "note", ["a"], {"text": MARKER}]), snapshot=2)
@@ -100,7 +100,7 @@ def test_dropped_history_leaves_the_backup(tmp_path: Path, kept: str) -> None:  
 def test_a_deleted_project_leaves_the_server_and_its_backup(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kept: str
 ) -> None:  # L18
-    backup = open_backup(kept)
+    backup = open_store(kept)
     with ServerThread(tmp_path / "data", backup=kept, backup_policy=BACKUP, snapshots=SNAPSHOTS) as server:
         project = plant_markers(server)
         wait_for_backup(backup, project, 2, snapshot=2)

@@ -12,7 +12,7 @@ from sharelite.access.auth import Identity
 from sharelite.app import create_app
 from sharelite.catalog.data_verifier import Verifier
 from sharelite.config import BackupPolicy
-from sharelite.storage.folder_store import open_backup
+from sharelite.storage.folder_store import open_store
 from sharelite.storage.snapshots import chunk_store
 from tests.support.backup_stores import wait_for_backup
 from tests.support.http_project import HttpProject, error
@@ -96,9 +96,9 @@ def test_a_fork_can_be_backed_up_restored_and_verified(tmp_path: Path) -> None: 
         first = plan.do(["i", "note", ["a"], {"text": "one"}])
         plan.do(["d", "note", ["a"]])
         other = fork(server, plan, version=first)
-        wait_for_backup(open_backup(kept), other.id, 1)
+        wait_for_backup(open_store(kept), other.id, 1)
         assert other.do(["i", "note", ["b"], {}]) == 2
-        wait_for_backup(open_backup(kept), other.id, 2)
+        wait_for_backup(open_store(kept), other.id, 2)
         plan.http.delete(plan.at)
         created = server.http.post("/v1/backup/restore", json={"project": other.id, "name": "again"})
         assert created.status_code == 201, created.text

@@ -22,7 +22,7 @@ from sharelite.catalog import text_compaction
 from sharelite.config import BackupPolicy
 from sharelite.project.text.shared_text import Compaction, StoredText
 from sharelite.project.text.yjs_update import encode_number
-from sharelite.storage.folder_store import open_backup
+from sharelite.storage.folder_store import open_store
 from sharelite.sync.mutations.text_limits import MAX_BYTES
 from tests.support.backup_stores import wait_for_backup
 from tests.support.http_project import HttpProject, error
@@ -325,7 +325,7 @@ def test_an_edit_of_a_long_text_adds_little_to_the_backup_and_keeps_the_history(
             if value != first:
                 plan.do(["u", "note", ["n"], {"body": value}])
             versions.append(plan.http.post(f"{plan.at}/versions", json={"name": str(len(value))}).json()["version"])
-            sizes.append(sum(each.size for each in wait_for_backup(open_backup(backup), plan.id, versions[-1]).log))
+            sizes.append(sum(each.size for each in wait_for_backup(open_store(backup), plan.id, versions[-1]).log))
         assert sizes[1] - sizes[0] < 8_000
         written = plan.get("commits", after=versions[0])["commits"][0]
         assert written["changes"] == [["u", "note", ["n"], {"body": second}, {"body": first}]]

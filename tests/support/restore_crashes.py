@@ -21,7 +21,7 @@ from sharelite.backup.restore_point import RestorePoint
 from sharelite.catalog.catalog import Catalog
 from sharelite.catalog.project_folders import RESTORE_FOLDER
 from sharelite.storage.files import Files
-from sharelite.storage.folder_store import open_backup
+from sharelite.storage.folder_store import open_store
 from tests.support.project_crashes import DONE, OUTCOMES, Disk, StepCounter, failing_files, run_in_fork, with_catalog
 
 EPOCH = "e" * 32
@@ -35,7 +35,7 @@ def replace_project(data: Path, backup: str, project: str, last: int) -> int:
     async def closed() -> None: ...
 
     async def scenario(catalog: Catalog) -> int:
-        there = open_backup(backup)
+        there = open_store(backup)
         folder = data / RESTORE_FOLDER / project
         async with catalog.hold(project):
             pass

@@ -16,6 +16,7 @@ from ...access.auth import ANONYMOUS_IDENTITY, Identity, rate_limit_key
 from ...common.errors import Forbidden, ShareliteError
 from ...common.names import DEFAULT_WORKSPACE
 from ...processes.request_threads import UsingThreads
+from ...service.asset_access import AssetAccess
 from ...service.catalog_access import CatalogAccess
 from ...service.download_access import DownloadAccess
 from ...service.fair_share import FairShare
@@ -34,6 +35,7 @@ from .responses import json_response
 
 PROJECT = "/v1/projects/{project}"
 WORKSPACE = "/v1/workspaces/{workspace}"
+SIGNED_ACTIONS = (ProjectAction.READ_SNAPSHOT, ProjectAction.READ_ASSET)
 Handler = TypeVar("Handler", bound=Callable[..., Awaitable[Any]])
 
 
@@ -109,6 +111,10 @@ class ProjectCall(RouteCall):
     def downloads(self) -> DownloadAccess:
         return DownloadAccess(self.project)
 
+    @property
+    def assets(self) -> AssetAccess:
+        return AssetAccess(self.project, self.root)
+
 
 class ApiRoute(Route):
     """A route with everything that /openapi.json says about it.
@@ -129,7 +135,7 @@ class ApiRoute(Route):
         self.method = method
         self.action = action
         self.handler = handler
-        #: Not the operator's routes, nor the files of snapshots, which a viewer reads in many small requests.
+        #: Not the operator's routes, nor snapshots and assets, which a viewer reads in many small requests.
         self._takes_turns = path.startswith(PROJECT) or not (
             action.role == "admin" or isinstance(action, ProjectAction)
         )
@@ -157,7 +163,7 @@ class ApiRoute(Route):
         identity = ANONYMOUS_IDENTITY
         share = None
         try:
-            signed = await server.signed_access(request) if self.action is ProjectAction.READ_SNAPSHOT else None
+            signed = await server.signed_access(request, self.action) if self.action in SIGNED_ACTIONS else None
             if signed is None:
                 identity = await server.identity(request)
             call: RouteCall

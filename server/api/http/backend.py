@@ -14,9 +14,10 @@ from ...access.auth import ANONYMOUS_IDENTITY, Identity, rate_limit_key
 from ...common.errors import BadRequest, ProjectStopped, RateLimited, ShareliteError, Unauthenticated, Unavailable
 from ...config import Settings
 from ...processes.budget import Reservation
+from ...service.asset_access import verify_asset_url
 from ...service.download_access import SignedAccess
 from ...service.fair_share import FairShare
-from ...service.permissions import ProjectAction
+from ...service.permissions import Action, ProjectAction
 from ...service.project_access import ProjectAccess, ReadLevel
 from ...service.services import Services
 from ...sync.sessions.rate_limit import RateLimiter
@@ -111,12 +112,15 @@ class Backend:
             await access.wait_for_version(int(min_version))
         return access
 
-    async def signed_access(self, request: Request) -> SignedAccess | None:
-        """The access that the URL of a snapshot gives; None if it has no signature. Raises as `SignedAccess.verify`."""
+    async def signed_access(self, request: Request, action: Action) -> SignedAccess | None:
+        """The access that the URL of a snapshot or an asset gives; None if it has no signature. Raises
+        SignatureInvalid, NotFound."""
+        path = request.path_params
+        if action is ProjectAction.READ_ASSET:
+            return await verify_asset_url(self.services, path["project"], path["asset"], path["signature"])
         signature = SIGNATURE.search(request.scope["query_string"])
         if signature is None:
             return None
-        path = request.path_params
         return await SignedAccess.verify(self.services, path["project"], path["file"], signature[1].decode("latin-1"))
 
     def reserve_memory(self, request: Request) -> Reservation:

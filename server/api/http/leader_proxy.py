@@ -35,6 +35,8 @@ FORWARDED_HEADERS = frozenset(
 FORWARDED_BY_ROUTE = re.compile(r"/v1/projects/[^/]+/(mutations|sql)|/v1/cluster")
 #: Routes whose writes prove leadership by themselves, and routes about the cluster.
 PROVEN_BY_ROUTE = re.compile(r"/v1/projects/[^/]+/(mutations|sql|transactions.*)|/v1/cluster")
+#: Every node stores the pieces of assets itself, even without a leader.
+ASSET_PIECE = re.compile(r"/v1/projects/[^/]+/assets/[^/]+/[0-9]+")
 #: For larger bodies, clients are redirected to the leader.
 MAX_BODY = 32 << 20
 
@@ -50,6 +52,9 @@ class LeaderProxy:
         path = scope["path"].removeprefix(scope.get("root_path", "")) if server is not None else ""
         # All import requests are for the leader, because the uploads are there.
         if server is None or (scope["method"] in SAFE_METHODS and not path.startswith("/v1/imports")):
+            await self._app(scope, receive, send)
+            return
+        if ASSET_PIECE.fullmatch(path):
             await self._app(scope, receive, send)
             return
         leading = server.node.leading

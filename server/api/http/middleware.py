@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 import os
 import posixpath
+import re
 import time
 from contextlib import ExitStack
 from urllib.parse import urlsplit
@@ -49,8 +50,9 @@ EXPOSED_HEADERS = (
     "accept-ranges, content-length, content-range, etag, location, retry-after, sharelite-epoch, sharelite-loaded, "
     "sharelite-rights, sharelite-size, sharelite-version, x-request-id"
 )
-#: Snapshots are readable from pages of any origin, because their URL is sufficient.
-SNAPSHOTS = "/v1/snapshots/"
+#: Snapshots and assets are readable from pages of any origin, because their URL is sufficient.
+FILES = ("/v1/snapshots/", "/v1/assets/")
+ASSET_SIGNATURE = re.compile(r"(/v1/assets/[^/]*/)[^/]{2,}")
 
 
 class RequestGuard:
@@ -92,9 +94,9 @@ class RequestGuard:
         return None
 
     def allowed_origin(self, scope: Scope, headers: dict[bytes, bytes]) -> bytes | None:
-        """The origin that may read the response. Any for snapshots: only their URL grants access, browsers send no
+        """The origin that may read the response. Any for `FILES`: only their URL grants access, browsers send no
         credentials for them, and shared caches may serve a response to several pages."""
-        if scope["path"].removeprefix(scope.get("root_path", "")).startswith(SNAPSHOTS):
+        if scope["path"].removeprefix(scope.get("root_path", "")).startswith(FILES):
             return b"*"
         return headers[b"origin"] if b"origin" in headers and self._is_allowed_origin(headers) else None
 
@@ -117,8 +119,13 @@ class RequestGuard:
         counters[1].observe(seconds)
         level = logging.INFO if status >= 400 or seconds > SLOW_SECONDS else logging.DEBUG
         if logger.isEnabledFor(level):
-            extra = {"method": method, "path": scope["path"][:200], "status": status, "ms": round(seconds * 1000, 1)}
+            extra = {"method": method, "path": _logged_path(scope), "status": status, "ms": round(seconds * 1000, 1)}
             logger.log(level, "request", extra=extra)
+
+
+def _logged_path(scope: Scope) -> str:
+    """Without the signature of an asset, which would give access to the readers of the log."""
+    return ASSET_SIGNATURE.sub(r"\1...", scope["path"][:400])[:200]
 
 
 def _is_valid_host(host: str) -> bool:
@@ -166,7 +173,7 @@ class _GuardedRequest:
         except Exception as problem:
             is_expected = isinstance(problem, ShareliteError | HTTPException)
             if not is_expected or self._status:
-                logger.error("request failed", exc_info=problem, extra={"path": scope["path"][:200]})
+                logger.error("request failed", exc_info=problem, extra={"path": _logged_path(scope)})
             if not self._status:
                 message = "the server failed; its log has the reason, under the id of this request"
                 await self._reject(problem if is_expected else HttpError("internal", message))

@@ -27,14 +27,18 @@ ERROR = "#/components/responses/Error"
 ID: JSON = {"type": "string", "pattern": "^[0-9a-f]{32}$"}
 #: Path parameters that are not ids.
 PARAMETERS: Mapping[str, JSON] = {
+    "asset": {"type": "string", "pattern": "^[0-9a-f]{64}$"},
     "file": {"type": "string"},
     "name": {"type": "string"},
     "named_version": {"type": "integer", "minimum": 0},
+    "path": {"type": "string", "description": "the path of a file in its asset; it can contain slashes"},
+    "piece": {"type": "integer", "minimum": 0},
     "project": {
         "type": "string",
         "pattern": "^([0-9a-f]{32}|name:.+)$",
         "description": "its id, or `name:` and its name in the workspace `default`",
     },
+    "signature": {"type": "string", "description": "as in the `url` of the asset"},
     "user": {"type": "string", "minLength": 1, "description": "the `sub` of their token"},
     "workspace": {"type": "string", "pattern": f"^{WORKSPACE_NAME}$"},
 }

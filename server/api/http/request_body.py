@@ -58,6 +58,12 @@ class BinaryBody:
 
     def __init__(self, request: Request) -> None:
         self._request = request
+        self._is_read = False
+
+    async def discard(self) -> None:
+        """Call this before a request is refused, so that its client reads the response."""
+        if not self._is_read and "expect" not in self._request.headers:
+            await _drain(self._request)
 
     async def read(self, limit: int) -> bytes:
         """Raises TooLarge, HttpError."""
@@ -65,6 +71,7 @@ class BinaryBody:
         kind = request.headers.get("content-type", "").partition(";")[0].strip().lower()
         if kind != "application/octet-stream":
             raise HttpError("unsupported_media_type", "the body must be application/octet-stream")
+        self._is_read = True
         return await collect(request, limit, backend(request).settings.limits.body_seconds)
 
 

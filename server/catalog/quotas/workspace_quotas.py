@@ -28,10 +28,13 @@ from ..project_lifecycle import OpenQuota
 from ..workspace_registry import WorkspaceRegistry
 
 TOTAL = "SELECT count(*) AS projects, coalesce(sum(bytes), 0) AS bytes FROM usage WHERE workspace=?"
+ASSET_TOTAL = (
+    "SELECT coalesce(bytes, 0) AS bytes FROM workspace LEFT JOIN asset_usage ON asset_usage.workspace=name WHERE name=?"
+)
 #: A total that has changed is still used for this many seconds per project, so that adding it up again takes a fixed
 #: small part of the time, however large the workspace is.
 STALE_SECONDS = 0.0001
-FREE_SPACE = "delete projects or drop history"
+FREE_SPACE = "delete projects, drop history or prune assets"
 
 
 class Quotas(Struct, frozen=True):
@@ -95,14 +98,19 @@ class WorkspaceQuotas:
     # Projects and bytes
 
     def used_bytes(self, workspace: str) -> int:
-        """The recorded sizes of the projects, and the announced sizes of unfinished imports."""
+        """The recorded sizes of the projects and their assets, and the announced sizes of unfinished imports."""
         total = self._totals.get(workspace)
         if total is None or (total.expires < inf and total.expires <= time.monotonic()):
             if len(self._totals) >= CACHED_ROWS:
                 self._totals.clear()
             (row,) = self._rows.select(TOTAL, workspace)
-            total = self._totals[workspace] = _Total(row["bytes"], time.monotonic() + row["projects"] * STALE_SECONDS)
+            size = row["bytes"] + (self.asset_bytes(workspace) or 0)
+            total = self._totals[workspace] = _Total(size, time.monotonic() + row["projects"] * STALE_SECONDS)
         return total.bytes + (sum(self._upload_sizes(workspace)) if workspace in self._uploads else 0)
+
+    def asset_bytes(self, workspace: str) -> int | None:
+        """The recorded size of the assets; None if the workspace does not exist."""
+        return next((row["bytes"] for row in self._rows.select(ASSET_TOTAL, workspace)), None)
 
     def recorded_bytes(self, project: ProjectRecord) -> int:
         rows = self._rows.select(
@@ -124,8 +132,13 @@ class WorkspaceQuotas:
             count = await self._projects.count(workspace) + len(self._upload_sizes(workspace))
             if count >= quotas.projects:
                 raise OverQuota("projects and unfinished imports", count, quotas.projects, "delete some")
-        if quotas.bytes is not None and (used := self.used_bytes(workspace)) + max(size, 1) > quotas.bytes:
-            raise OverQuota("bytes", used, quotas.bytes, f"this needs {size:,} more: " * bool(size) + FREE_SPACE)
+        self.require_bytes(workspace, size)
+
+    def require_bytes(self, workspace: str, size: int) -> None:
+        """Raises OverQuota unless this many more bytes fit."""
+        quota = self.of(workspace).bytes
+        if quota is not None and (used := self.used_bytes(workspace)) + max(size, 1) > quota:
+            raise OverQuota("bytes", used, quota, f"this needs {size:,} more: " * bool(size) + FREE_SPACE)
 
     def set_upload(self, workspace: str, id: str, upload: Upload | None) -> None:
         """Count an import as a project of its size, or stop counting it."""
@@ -145,6 +158,8 @@ class WorkspaceQuotas:
             self._totals.clear()
         elif change.table == "usage" and (total := self._totals.get(str(change.key[0]))) is not None:
             total.expires = total.usable_until
+        elif change.table == "asset_usage":  # at once, because one asset can be as large as the quota
+            self._totals.pop(str(change.key[0]), None)
 
     # Open projects and connections. Guests get half of each, so that they cannot lock the members out.
 
@@ -191,6 +206,10 @@ UNLIMITED = Quotas(None, None, None, None)
 
 def usage_operation(project: ProjectRecord, size: int) -> Operation:
     return Operation("s", "usage", (project.workspace, project.id), {"bytes": size})
+
+
+def asset_usage_operation(workspace: str, size: int) -> Operation:
+    return Operation("s", "asset_usage", (workspace,), {"bytes": size})
 
 
 def _half(quota: int) -> int:

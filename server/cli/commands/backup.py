@@ -16,7 +16,7 @@ from ...backup.backup_check import verify_restore
 from ...backup.project_restorer import all_projects, find_project
 from ...common.errors import NotFound
 from ...config import BackupPolicy
-from ...storage.folder_store import open_backup
+from ...storage.folder_store import open_store
 from ..progress import progress_callback
 from ..text_table import print_table
 
@@ -50,7 +50,7 @@ def check(address: str) -> None:
     Tests writing, reading, listing and deleting, and whether the clocks agree.
     """
     out = Console(highlight=False, soft_wrap=True)
-    for step in steps_of(open_backup(address)):
+    for step in steps_of(open_store(address)):
         result = f"[bold red]no[/]: {escape(step.error)}" if step.error else f"yes ({step.seconds * 1000:.0f} ms)"
         out.print(f"{step.what}: {result}")
         if step.error:
@@ -62,7 +62,7 @@ def check(address: str) -> None:
 def status(address: str) -> None:
     """List the projects in a backup."""
     rows = []
-    for each in all_projects(open_backup(address)):
+    for each in all_projects(open_store(address)):
         snapshot = each.snapshots[-1].version if each.snapshots else ""
         name = each.label + ("" if each.deleted is None else f" (deleted {_format_time(each.deleted)})")
         log = f"{sum(segment.size for segment in each.log) // 1024:,}"
@@ -81,7 +81,7 @@ def verify(address: str, projects: tuple[str, ...]) -> None:
     Restores every project to a temporary folder and compares all digests. Exits with status 1 if a project cannot be
     restored exactly.
     """
-    store = open_backup(address)
+    store = open_store(address)
     indexes = [find_project(store, name) for name in projects] if projects else all_projects(store)
     if not indexes:
         raise NotFound("project in the backup", address)
@@ -108,7 +108,7 @@ def sweep(address: str, days: float) -> None:
     """Delete unreferenced objects. A running server does this once a day."""
     from ...backup.garbage_collection import sweep as collect_garbage
 
-    click.echo(f"{collect_garbage(open_backup(address), BackupPolicy(days=days)):,} objects removed")
+    click.echo(f"{collect_garbage(open_store(address), BackupPolicy(days=days)):,} objects removed")
 
 
 def _format_time(at: int) -> str:

@@ -22,7 +22,7 @@ from ...backup.restore_service import RestoreRequest, RestoreService
 from ...common.names import with_workspace
 from ...storage.directory_lock import DirectoryLock
 from ...storage.files import Files
-from ...storage.folder_store import open_backup
+from ...storage.folder_store import open_store
 from ..progress import progress_callback
 from ..remote_server import DEFAULT_URL, RemoteServer
 
@@ -128,7 +128,7 @@ def restore(
     with progress_callback() as progress:
         if project is None:
             with DirectoryLock(data):
-                done = restore_everything(open_backup(address), Files(), data, at, progress, old_access)
+                done = restore_everything(open_store(address), Files(), data, at, progress, old_access)
         else:
             options = RestoreOptions(name, replace, with_members, old_access)
             done = [asyncio.run(_restore_project(data, address, project, point, options, progress))]
@@ -146,7 +146,7 @@ class DirectSource:
     """Reads a backup in this process, so that progress can be shown."""
 
     def __init__(self, address: str, progress: Progress) -> None:
-        self._backup = open_backup(address)
+        self._backup = open_store(address)
         self._progress = progress
 
     async def find(self, project: str) -> BackupIndex:

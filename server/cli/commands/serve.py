@@ -104,6 +104,13 @@ def start_service(context: click.Context, option: click.Parameter, log: Path | N
     help="Run as a cluster node with this configuration (see `sharelite cluster --help`).",
 )
 @click.option(
+    "--assets",
+    envvar="SHARELITE_ASSETS",
+    show_envvar=True,
+    show_default="DATA/assets",
+    help="Store the files of projects in s3://bucket/prefix or a folder. All nodes of a cluster need the same one.",
+)
+@click.option(
     "--backup",
     envvar="SHARELITE_BACKUP",
     show_envvar=True,
@@ -166,6 +173,7 @@ def serve(
     personal_workspaces: bool,
     webhook_networks: tuple[IPv4Network | IPv6Network, ...],
     config: Path | None,
+    assets: str | None,
     backup: str | None,
     backup_days: float,
     backup_idle_days: float | None,
@@ -191,8 +199,8 @@ def serve(
             f"--host {host} accepts remote connections, which requires --keys; see `sharelite token --help`"
         )
     logs.set_up(form or ("rich" if sys.stderr.isatty() else "json"), log_level)
-    if backup is not None:
-        parse_address(backup)  # report an invalid address immediately
+    for address in filter(None, (assets, backup)):
+        parse_address(address)  # report an invalid address immediately
     cluster = None if config is None else InCluster(read_cluster_config(config), raft_port)
     if port is None:
         port = DEFAULT_PORT if cluster is None else cluster.config.me.port or DEFAULT_PORT
@@ -205,6 +213,7 @@ def serve(
         personal_workspaces=personal_workspaces,
         limits=limits,
         cluster=cluster,
+        assets=assets,
         backup=backup,
         backup_policy=BackupPolicy(days=backup_days, idle_days=backup_idle_days),
         webhooks=WebhookPolicy(networks=tuple(map(str, webhook_networks))),

@@ -1,7 +1,7 @@
-"""Signed URLs for snapshots of private projects. Anyone with the URL can read until it expires (SPEC I).
+"""Signed URLs for the snapshots and assets of private projects. Anyone with the URL can read until it expires (SPEC I).
 
-A signature is `<expiry>.<hmac>` over the project, the file name and the expiry time, so it opens one snapshot only. If
-the access comes from a member or a link, `.<grant>` follows, which the HMAC covers too.
+A signature is `<expiry>.<hmac>` over the project, the file name and the expiry time, so it opens only one snapshot or
+asset. If the access comes from a member or a link, `.<grant>` follows, which the HMAC covers too.
 """
 
 from __future__ import annotations
@@ -27,19 +27,22 @@ LIFE_SECONDS = 600
 STEP_SECONDS = 300
 #: A URL outlives its token by at least this long, rounded up to the same step, so that a client has time to use it.
 TOKEN_GRACE_SECONDS = 60
+#: The URL of an asset is valid for one to two days, whatever the token. A new URL empties caches and reloads scenes.
+ASSET_STEP_SECONDS = 86_400
 MAX_LENGTH = 128
 
 
 class SignatureInvalid(ShareliteError):
-    """The signature has expired, was altered or belongs to another snapshot."""
+    """The signature has expired, was altered or belongs to another file. `route` gives a new URL."""
 
     code = "forbidden"
 
-    def __init__(self, why: str) -> None:
+    def __init__(self, why: str, route: str = "snapshot") -> None:
         self.why = why
+        self.route = route
 
     def __str__(self) -> str:
-        return f"{self.why}; get a new one from /v1/projects/<id>/snapshot"
+        return f"{self.why}; get a new one from /v1/projects/<id>/{self.route}"
 
 
 class Signed(NamedTuple):
@@ -65,20 +68,35 @@ class Signer:
         expiry = _round_up(now + LIFE_SECONDS, STEP_SECONDS)
         if token_expires is not None and token_expires < expiry:
             expiry = min(expiry, _round_up(token_expires + TOKEN_GRACE_SECONDS, TOKEN_GRACE_SECONDS))
-        return f"{expiry}.{self.mac(f'{project}/{file}/{grant}', expiry)}" + (f".{grant}" if grant else "")
+        return self._signature(f"snapshot {project}/{file}", expiry, grant)
+
+    def sign_asset(self, project: str, id: str, now: float, grant: str) -> tuple[str, int]:
+        """The signature for the files of one asset, and its expiry in seconds since 1970."""
+        expiry = _round_up(now + ASSET_STEP_SECONDS, ASSET_STEP_SECONDS)
+        return self._signature(f"asset {project}/{id}", expiry, grant), expiry
+
+    def _signature(self, subject: str, expiry: int, grant: str) -> str:
+        return f"{expiry}.{self.mac(f'{subject}/{grant}', expiry)}" + (f".{grant}" if grant else "")
 
     def check(self, project: str, file: str, signature: str, now: float) -> Signed:
         """Raises SignatureInvalid."""
+        return self._check(f"snapshot {project}/{file}", signature, now, "snapshot")
+
+    def check_asset(self, project: str, id: str, signature: str, now: float) -> Signed:
+        """Raises SignatureInvalid."""
+        return self._check(f"asset {project}/{id}", signature, now, "assets")
+
+    def _check(self, subject: str, signature: str, now: float, route: str) -> Signed:
         expiry, _, rest = signature[:MAX_LENGTH].partition(".")
         mac, _, grant = rest.partition(".")
         known = expiry.isascii() and expiry.isdecimal() and len(expiry) <= 12
         # Always compare, in constant time, so that timing does not reveal what is wrong.
-        expected = self.mac(f"{project}/{file}/{grant}", int(expiry) if known else 0)
+        expected = self.mac(f"{subject}/{grant}", int(expiry) if known else 0)
         right = hmac.compare_digest(expected.encode(), mac.encode())
         if not (right and known and len(signature) <= MAX_LENGTH) or signature.endswith("."):
-            raise SignatureInvalid("the signature of this URL is invalid")
+            raise SignatureInvalid("the signature of this URL is invalid", route)
         if int(expiry) <= now:
-            raise SignatureInvalid("this URL has expired")
+            raise SignatureInvalid("this URL has expired", route)
         return Signed(int(expiry), grant)
 
     def describe(
@@ -90,7 +108,7 @@ class Signer:
         return describe(snapshot, f"{root}/v1/snapshots/{project}/{snapshot.file}{query}")
 
     def mac(self, subject: str, number: int) -> str:
-        """Authenticates a text and a number. Other subjects than those of URLs must begin with a word of their own."""
+        """Authenticates a text and a number. Each kind of subject must begin with a word of its own."""
         return _mac(self._key, subject, number)
 
 

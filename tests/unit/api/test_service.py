@@ -83,7 +83,9 @@ def test_each_action_needs_the_rights_of_its_moment(tmp_path: Path) -> None:  # 
 def test_a_signed_url_allows_nothing_but_its_snapshot(tmp_path: Path) -> None:  # P3
     async def scenario(app: Sharelite) -> None:
         access = await find(app, Identity("eve", {"default": "owner"}))
-        await expect(Forbidden, SignedAccess(access.services, access.record, 2**40), READS + WRITES)
+        await expect(
+            Forbidden, SignedAccess(access.services, access.record, 2**40, ProjectAction.READ_SNAPSHOT), READS + WRITES
+        )
 
     run(tmp_path, scenario)
 

@@ -28,7 +28,7 @@ from sharelite.backup.restore_point import RestorePoint, records_up_to
 from sharelite.common.errors import Damaged
 from sharelite.common.model import EncodedCommit, MutationId, Outcome
 from sharelite.config import BackupPolicy, SnapshotPolicy
-from sharelite.storage.folder_store import FolderStore, open_backup
+from sharelite.storage.folder_store import FolderStore, open_store
 from sharelite.storage.object_store import StoredObject
 from sharelite.sync.log import digests
 from sharelite.sync.log.log_entry import PART_BYTES, LogEntry, RecordedOutcome, decode, encode, join
@@ -120,13 +120,13 @@ def kept(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Path, str, 
             with server.open(project) as ws:
                 ws.push("a", text=f"of version {version}")
                 ws.receive()
-            there = wait_for_backup(open_backup(str(folder / "kept")), project, version, snapshot=version)
+            there = wait_for_backup(open_store(str(folder / "kept")), project, version, snapshot=version)
     yield folder / "kept", project, there
 
 
 def test_unreferenced_objects_are_deleted_after_a_day(kept: tuple[Path, str, BackupIndex]) -> None:  # A7
     folder, _, _ = kept
-    backup = open_backup(str(folder))
+    backup = open_store(str(folder))
     policy = BackupPolicy(sweep_seconds=0.0)
     before = {each.name for each in backup.names("")}
     chunk = "chunks/ab/" + "ab" * 32

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from sharelite.storage.folder_store import UNFINISHED, open_backup
+from sharelite.storage.folder_store import UNFINISHED, open_store
 from sharelite.storage.object_store import ObjectNotFound, ObjectStore, ObjectStoreError, in_parallel
 from tests.support.backup_stores import make_bucket, s3_server
 
@@ -23,8 +23,8 @@ def endpoint() -> Iterator[str]:
 @pytest.fixture(params=["folder", "bucket"])
 def backup(request: pytest.FixtureRequest, tmp_path: Path, endpoint: str) -> ObjectStore:
     if request.param == "folder":
-        return open_backup(str(tmp_path / "there"))
-    return open_backup(make_bucket(endpoint, f"b{abs(hash(request.node.name))}"))
+        return open_store(str(tmp_path / "there"))
+    return open_store(make_bucket(endpoint, f"b{abs(hash(request.node.name))}"))
 
 
 def test_stored_objects_keep_their_bytes(backup: ObjectStore) -> None:  # A1
@@ -53,7 +53,7 @@ def test_objects_are_listed_by_prefix(backup: ObjectStore) -> None:  # A1
 
 
 def test_a_folder_lists_only_complete_objects(tmp_path: Path) -> None:  # A1
-    backup = open_backup(str(tmp_path))
+    backup = open_store(str(tmp_path))
     backup.put("a/b", b"one")
     (tmp_path / UNFINISHED / "killed").write_bytes(b"on")
     (tmp_path / "a/.DS_Store").touch()  # Finder writes it into each folder that it shows
@@ -74,7 +74,7 @@ def test_a_folder_lists_only_complete_objects(tmp_path: Path) -> None:  # A1
 )
 def test_the_error_for_an_invalid_backup_url_has_a_next_step(endpoint: str, address: str, message: str) -> None:
     with pytest.raises(ObjectStoreError, match=message):
-        open_backup(address.format(endpoint)).put("a", b"")
+        open_store(address.format(endpoint)).put("a", b"")
 
 
 def test_an_interrupted_download_is_retried(endpoint: str) -> None:  # A1
@@ -93,6 +93,6 @@ def test_an_interrupted_download_is_retried(endpoint: str) -> None:  # A1
 
         thread = threading.Thread(target=serve)
         thread.start()
-        backup = open_backup(f"s3://b?endpoint=http://127.0.0.1:{listener.getsockname()[1]}")
+        backup = open_store(f"s3://b?endpoint=http://127.0.0.1:{listener.getsockname()[1]}")
         assert backup.get("a") == b"whole!"
         thread.join()

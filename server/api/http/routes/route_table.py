@@ -17,6 +17,7 @@ from ..api_route import PROJECT
 from ..backend import Backend
 from ..openapi import document
 from . import (
+    asset_routes,
     backup_routes,
     cluster_routes,
     commit_routes,
@@ -42,6 +43,7 @@ MODULES = (
     commit_routes,
     sql_routes,
     snapshot_routes,
+    asset_routes,
     export_routes,
     search_routes,
     history_routes,
@@ -51,7 +53,7 @@ MODULES = (
     cluster_routes,
 )
 #: Routes are matched in order, so the most frequent ones are first, beginning with the cheapest.
-FREQUENT = (snapshot_routes.get_snapshot_file, commit_routes.push_mutation, sql_routes.run)
+FREQUENT = (snapshot_routes.get_snapshot_file, commit_routes.push_mutation, sql_routes.run, asset_routes.get_asset_file)
 
 
 def all_routes() -> list[BaseRoute]:

@@ -39,6 +39,7 @@ from ....transfer.scope_files import read_scope_file
 from .. import error_responses
 from ..api_route import PROJECT, ProjectCall, RouteList
 from ..gzip_encoding import ChunkCompressor, CompressedBody, accepts_gzip
+from ..range_responses import IDENTITY_ENCODING, MAX_AGE, PIECE_SECONDS, range_error, send_pieces
 from ..request_body import VersionQuery
 from ..responses import Stream
 
@@ -48,15 +49,8 @@ FILE = re.compile(r"([0-9]{1,19})-([0-9a-f]{64})\.db\Z")
 SNAPSHOT = re.compile(r"([0-9]{1,19})-([0-9a-f]{64})", re.ASCII)
 DATABASE = "application/vnd.sqlite3"
 MEDIA_TYPE = DATABASE.encode()
-#: Proxies that compress everything (nginx with `gzip_types *`) skip responses with an explicit encoding.
-IDENTITY_ENCODING = (b"content-encoding", b"identity")
-MAX_AGE = 31_536_000
 #: Chunks that are read together if they are not cached.
 READ_AHEAD_CHUNKS = 8
-#: Pieces that are sent before other connections get a turn. A fast client never makes us wait.
-PIECES_PER_YIELD = 4
-#: Clients that take longer than this to read a piece are disconnected.
-PIECE_SECONDS = 60.0
 #: Proxies limit all headers of a response together, nginx to 4 KiB.
 MAX_RIGHTS_BYTES = 3 << 10
 routes = RouteList()
@@ -138,7 +132,7 @@ async def get_snapshot_file(call: ProjectCall) -> Annotated[Response, DATABASE]:
     except SnapshotGone as gone:
         successor = None if gone.successor is None else downloads.describe(gone.successor, call.root)
         return error_responses.response(gone, snapshot=successor)
-    if isinstance(call.project, SignedAccess):
+    if isinstance(call.project, SignedAccess) and call.project.expires is not None:
         caching = f"public, max-age={max(0, int(call.project.expires - time.time()))}"
     else:
         caching = f"{'public' if downloads.is_public else 'private'}, max-age={MAX_AGE}"
@@ -289,7 +283,7 @@ class SnapshotResponse(Response):
         response = _evaluate(scope, snapshot)
         headers = [(b"etag", f'"{snapshot.hash}"'.encode()), (b"accept-ranges", b"bytes"), *self.raw_headers]
         if response.status in (412, 416):
-            await _range_error(response, size, snapshot)(scope, receive, send)
+            await range_error(response, size, snapshot.hash)(scope, receive, send)
             return
         is_compressed = compressor is not None and response.status == 200 and accepts_gzip(Headers(scope=scope))
         if is_compressed:
@@ -310,36 +304,12 @@ class SnapshotResponse(Response):
                 if bodiless or not pieces.more:
                     await send({"type": "http.response.body", "body": first})
                 else:
-                    await _send_all(pieces, first, receive, send)
+                    await send_pieces(pieces, first, receive, send)
         except Damaged as problem:
             snapshots.report_damage(problem)
             logger.error("%s", problem)
             await offload(snapshots.retire_damaged, snapshot, problem)
             raise
-
-
-async def _send_all(pieces: SnapshotBody | CompressedBody, piece: bytes, receive: Receive, send: Send) -> None:
-    """Send all pieces at the client's pace. Raises TimeoutError if the client does not read."""
-    disconnected = asyncio.ensure_future(wait_for_disconnect(receive))
-    try:
-        number = 0
-        while not disconnected.done():
-            number += 1
-            async with asyncio.timeout(PIECE_SECONDS):
-                await send({"type": "http.response.body", "body": piece, "more_body": pieces.more})
-            if not pieces.more:
-                return
-            if number % PIECES_PER_YIELD == 0:
-                await asyncio.sleep(0)
-            piece = await pieces.next()
-    finally:
-        disconnected.cancel()
-
-
-async def wait_for_disconnect(receive: Receive) -> None:
-    """Returns when the client has disconnected."""
-    while (await receive())["type"] != "http.disconnect":
-        pass
 
 
 class SnapshotBody:
@@ -379,15 +349,3 @@ class SnapshotBody:
             length = min(CHUNK - offset, self._end - position)
             yield self._manifest.chunk(position // CHUNK), offset, length
             position += length
-
-
-def _range_error(response: RangeResponse, size: int, snapshot: Snapshot) -> Response:
-    if response.status == 412:
-        rejection = error_responses.plain("precondition_failed", f"this snapshot has the ETag {snapshot.hash}")
-    else:
-        rejection = error_responses.plain(
-            "range_not_satisfiable", f"the file has {size:,} bytes; request one range within it, such as bytes=0-4095"
-        )
-        rejection.headers["content-range"] = f"bytes */{size}"
-    rejection.headers["etag"] = f'"{snapshot.hash}"'
-    return rejection

@@ -1,0 +1,1 @@
+"""The files that rows refer to: uploads, downloads, and the rights of projects to read them."""

@@ -1,0 +1,342 @@
+"""Uploads and reads the assets of projects, without access checks. Event loop's thread.
+
+Bytes never pass through the log or Raft: every node uses the same store. Only the leader changes pins, so it can keep
+quotas exact. Pieces are accepted and served by any node.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import shutil
+import time
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator
+from concurrent.futures import Executor
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Generic, NamedTuple, ParamSpec, TypeVar
+from weakref import WeakValueDictionary
+
+from msgspec.structs import replace
+
+from ..catalog.catalog import Catalog
+from ..catalog.catalog_records import ProjectRecord
+from ..catalog.quotas.workspace_quotas import asset_usage_operation
+from ..common.errors import Conflict, Damaged, NotFound, RateLimited, ShareliteError, TooLarge, Unavailable
+from ..config import KIB, MIB, Limits
+from ..processes.budget import SharedSlots, SharedThreads, SizedCache, part_of
+from ..storage.assets.asset_manifest import PIECE_BYTES, AssetManifest, parse_manifest
+from ..storage.assets.asset_store import (
+    AssetStore,
+    Pin,
+    best_pins,
+    load_stored_manifest,
+    pinned_bytes,
+    workspace_key,
+)
+from ..storage.object_store import ObjectNotFound, ObjectStoreError, in_parallel
+
+logger = logging.getLogger(__name__)
+T = TypeVar("T")
+P = ParamSpec("P")
+
+#: The store has threads of its own, so that a bucket that is down delays nothing else.
+ASSET_THREADS = 32
+#: A node relies on a pin, or on the state of an asset, for this long. It never remembers that something is absent.
+CACHE_SECONDS = 60.0
+CACHED_ENTRIES = 20_000
+MANIFEST_CACHE_BYTES = 48 * MIB
+#: Larger manifests are decoded one at a time for each workspace, because that holds the interpreter lock.
+LARGE_MANIFEST_BYTES = 256 * KIB
+#: The user of the catalog's commits.
+USER = "sharelite"
+
+
+class NoAssetStore(Conflict):
+    def __init__(self) -> None:
+        self.message = (
+            "this cluster cannot store files; start all nodes with --assets and the same S3 bucket or shared folder"
+        )
+
+
+class TooManyAssets(ShareliteError):
+    code = "too_large"
+
+    def __init__(self, limit: int) -> None:
+        self.message = f"a project can have {limit:,} assets; add folders instead of single files, or prune old ones"
+
+
+class AssetState(NamedTuple):
+    """`size`, `received`: bytes of the files. `path`: of the first file. Until the manifest arrives, all are empty."""
+
+    is_ready: bool = False
+    size: int = 0
+    received: int = 0
+    file_count: int = 0
+    path: str = ""
+
+
+class _Recent(Generic[T]):
+    """Values that expire after `CACHE_SECONDS`."""
+
+    def __init__(self) -> None:
+        self._entries: dict[str, tuple[T, float]] = {}
+
+    def get(self, key: str) -> T | None:
+        entry = self._entries.get(key)
+        return entry[0] if entry is not None and time.monotonic() < entry[1] else None
+
+    def put(self, key: str, value: T) -> T:
+        if len(self._entries) >= CACHED_ENTRIES:
+            self._entries.clear()
+        self._entries[key] = value, time.monotonic() + CACHE_SECONDS
+        return value
+
+    def discard(self, key: str) -> None:
+        self._entries.pop(key, None)
+
+
+class AssetService:
+    """`store` is None in a cluster without a shared one. `data_disk`: a path on the disk of the data directory, if the
+    store is on that disk too. Methods raise Unavailable while the store cannot be used."""
+
+    def __init__(
+        self, catalog: Catalog, store: AssetStore | None, threads: Executor, limits: Limits, data_disk: Path | None
+    ) -> None:
+        self._catalog = catalog
+        self._store = store
+        self._threads = SharedThreads(threads, ASSET_THREADS, limits.workspace_share)
+        self._limits = limits
+        self._data_disk = data_disk
+        self._pins = _Recent[Pin]()
+        self._ready = _Recent[AssetState]()
+        #: The number and the bytes of the pins of a project.
+        self._totals = _Recent[Counter[str]]()
+        self._manifests = SizedCache[AssetManifest](MANIFEST_CACHE_BYTES)
+        self._large_manifests = SharedSlots(2, 1)
+        self._receiving = Counter[str]()
+        self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+        #: Called on the leader with the id of a project whose pins have changed, or whose upload was confirmed.
+        self.on_change: list[Callable[[str], None]] = []
+
+    @property
+    def has_store(self) -> bool:
+        return self._store is not None
+
+    @property
+    def store(self) -> AssetStore:
+        """Use it through `run`. Raises NoAssetStore."""
+        if self._store is None:
+            raise NoAssetStore
+        return self._store
+
+    async def run(self, workspace: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        """Call a function that uses the store, on the threads of a workspace."""
+        try:
+            return await asyncio.wrap_future(self._threads.of(workspace).submit(function, *args, **kwargs))
+        except ObjectStoreError as problem:
+            logger.warning("cannot use the store of assets: %s", problem)  # tenants must not learn its address
+            raise Unavailable("the server's storage for files is full or cannot be reached", 5.0) from None
+
+    # Pins
+
+    def lock(self, workspace: str) -> asyncio.Lock:
+        """Hold this while you change the pins of a workspace."""
+        return self._locks.setdefault(workspace, asyncio.Lock())
+
+    async def all_pins(self, project: ProjectRecord, id: str = "") -> list[Pin]:
+        """The pins of a project, or those for one id, as they are stored now."""
+        if self._store is None:
+            return []
+        found = self._store.pins(workspace_key(project.workspace), project.id, id)
+        return await self.run(project.workspace, lambda: list(found))
+
+    async def find_pin(self, project: ProjectRecord, id: str) -> Pin | None:
+        """None if the project has no such asset."""
+        key = f"{project.id}/{id}"
+        if (pin := self._pins.get(key)) is not None:
+            return pin
+        pin = best_pins(await self.all_pins(project, id)).get(id)
+        return self._pins.put(key, pin) if pin is not None and pin.size else pin
+
+    async def unpin(self, workspace: str, pins: Collection[Pin]) -> None:
+        """Remove pins, and count the bytes of their workspace again. That lists all its pins, so remove many at once.
+        Hold `lock`. Leader only."""
+        store = self.store
+        removed = {pin.name for pin in pins}
+
+        def remove() -> int:
+            stored = list(store.pins(workspace_key(workspace)))
+            sizes = {pin.folder: pin.size for pin in stored if pin.size}
+            kept = [pin for pin in stored if pin.name not in removed]
+            # Otherwise a fork that was made before the upload would keep the bytes without counting them.
+            unsized = [pin for pin in kept if not pin.size and pin.folder in sizes]
+            sized = [replace(pin, size=sizes[pin.folder]) for pin in unsized]
+            list(in_parallel(store.put_pin, sized))
+            list(in_parallel(store.delete_pin, [*unsized, *pins]))
+            return pinned_bytes([*kept, *sized])
+
+        try:
+            total = await self.run(workspace, remove)
+        finally:
+            self.report_changed_pins(pins)
+        await self._record_usage(workspace, total)
+
+    def report_changed_pins(self, pins: Collection[Pin]) -> None:
+        """Call this after writing or deleting pins in the store."""
+        for pin in pins:
+            self._pins.discard(f"{pin.project}/{pin.id}")
+        for project in {pin.project for pin in pins}:
+            self._totals.discard(project)
+            self._report_change(project)
+
+    def _report_change(self, project: str) -> None:
+        for listener in self.on_change:
+            listener(project)
+
+    async def _record_usage(self, workspace: str, size: int) -> None:
+        catalog = self._catalog
+        async with catalog.workspaces.lock(workspace):  # it must not be removed meanwhile
+            if catalog.quotas.asset_bytes(workspace) not in (None, size):
+                await catalog.write(USER, asset_usage_operation(workspace, size))
+
+    # Uploads
+
+    async def begin_upload(self, project: ProjectRecord, id: str, encoded: bytes) -> list[int]:
+        """Add an asset by its manifest, or resume or repair it. Returns the numbers of the missing pieces. Leader only.
+
+        Raises AssetInvalid, TooLarge, TooManyAssets, OverQuota, RateLimited, NoAssetStore.
+        """
+        store = self.store
+        workspace = project.workspace
+        manifest = await self._decode(workspace, len(encoded), lambda: parse_manifest(id, encoded))
+        if manifest.size > self._limits.asset:
+            raise TooLarge("the asset", manifest.size, self._limits.asset)
+        async with self.lock(workspace):
+            self._catalog.projects.get(project.id)  # the pins of a deleted project are removed only once
+            earlier = best_pins(await self.all_pins(project, id)).get(id)
+            home = project.id if earlier is None else earlier.home
+            pin = Pin(workspace_key(workspace), project.id, id, home, manifest.stored_size)
+            stored = await self.run(workspace, store.read_manifest, pin)
+            is_new = earlier is None or not earlier.size
+            totals = await self._require_room(project, pin, is_counted=earlier is not None) if is_new else None
+            await self.run(workspace, store.put_pin, pin)  # also an old one, because `prune` keeps recent pins
+            self._pins.discard(f"{project.id}/{id}")
+            if totals is not None:
+                totals.update(assets=earlier is None, bytes=pin.size)
+            if earlier is None and stored is None:
+                await self._record_usage(workspace, (self._catalog.quotas.asset_bytes(workspace) or 0) + pin.size)
+            elif is_new or stored is None:  # another pin may count these bytes, or an earlier attempt has failed
+                await self.unpin(workspace, [])
+            if stored != encoded:
+                await self.run(workspace, store.put_manifest, pin, encoded)
+        self._manifests.put(pin.folder.encode(), manifest, manifest.memory)
+        missing = await self.run(workspace, store.missing, pin, manifest)
+        if missing:
+            self._ready.discard(pin.folder)
+        self._report_change(project.id)
+        return missing
+
+    async def _require_room(self, project: ProjectRecord, pin: Pin, is_counted: bool) -> Counter[str]:
+        """Returns the totals of the project, for the caller to update."""
+        limits = self._limits
+        self._catalog.quotas.count_change(project.workspace)
+        totals = self._totals.get(project.id)
+        if totals is None:
+            pins = best_pins(await self.all_pins(project))
+            totals = self._totals.put(project.id, Counter(assets=len(pins), bytes=pinned_bytes(pins.values())))
+        if not is_counted and totals["assets"] >= limits.assets:
+            raise TooManyAssets(limits.assets)
+        if totals["bytes"] + pin.size > limits.project_assets:
+            raise TooLarge("with this asset, the project", totals["bytes"] + pin.size, limits.project_assets)
+        self._catalog.quotas.require_bytes(project.workspace, pin.size)
+        await self.run(project.workspace, self.require_free_space, 0)
+        return totals
+
+    def require_free_space(self, size: int) -> None:
+        """Blocking. Raises Unavailable if writing this many bytes would leave too little room for commits."""
+        if self._data_disk is not None and shutil.disk_usage(self._data_disk).free - size < self._limits.asset_reserve:
+            raise Unavailable("the server's disk is nearly full, so it accepts no files", 30.0)
+
+    @contextmanager
+    def receiving(self, workspace: str, client: str, is_guest: bool) -> Iterator[None]:
+        """Enter this before a piece is read into memory. Raises RateLimited."""
+        limits = self._limits
+        share = part_of(limits.asset_pieces, workspace, limits.workspace_share)
+        places = {"": limits.asset_pieces, f"workspace {workspace}": share}
+        places[f"client {client}"] = limits.asset_pieces_per_user
+        if is_guest:
+            places[f"guests {workspace}"] = (share + 1) // 2
+        if any(self._receiving[place] >= limit for place, limit in places.items()):
+            raise RateLimited("uploads at once", 1.0)
+        self._receiving.update(places.keys())
+        try:
+            yield
+        finally:
+            self._receiving -= Counter(places.keys())
+
+    async def find_upload(self, project: ProjectRecord, id: str) -> tuple[Pin, AssetManifest]:
+        """The asset that pieces can be added to. Raises NotFound until the project has received its manifest."""
+        pin = await self.find_pin(project, id)
+        manifest = None if pin is None or not pin.size else await self.manifest(project.workspace, pin)
+        if pin is None or manifest is None:
+            raise NotFound("the manifest of asset", id)
+        return pin, manifest
+
+    async def put_piece(self, workspace: str, pin: Pin, manifest: AssetManifest, number: int, content: bytes) -> None:
+        """Raises AssetInvalid."""
+
+        def put() -> None:
+            self.require_free_space(PIECE_BYTES)
+            self.store.put_piece(pin, manifest, number, content)
+
+        await self.run(workspace, put)
+
+    # Reading
+
+    async def manifest(self, workspace: str, pin: Pin) -> AssetManifest | None:
+        """None if it has not arrived. Raises Damaged."""
+        key = pin.folder.encode()
+        if (manifest := self._manifests.find(key)) is not None:
+            return manifest
+        # Also one at a time for small ones: the first view of a tileset requests many files at once.
+        async with self._locks.setdefault(f"{workspace} manifests", asyncio.Lock()):
+            if (manifest := self._manifests.find(key)) is not None:
+                return manifest
+            if (encoded := await self.run(workspace, self.store.read_manifest, pin)) is None:
+                return None
+            manifest = await self._decode(workspace, len(encoded), lambda: load_stored_manifest(pin, encoded))
+            self._manifests.put(key, manifest, manifest.memory)
+            return manifest
+
+    async def _decode(self, workspace: str, size: int, decode: Callable[[], AssetManifest]) -> AssetManifest:
+        if size <= LARGE_MANIFEST_BYTES:
+            return await self.run(workspace, decode)
+        async with self._large_manifests.hold(workspace, 30.0, "reading large manifests"):
+            return await self.run(workspace, decode)
+
+    async def state(self, workspace: str, pin: Pin) -> AssetState:
+        if (state := self._ready.get(pin.folder)) is not None:
+            return state
+        try:
+            manifest = await self.manifest(workspace, pin)
+        except Damaged as problem:  # one asset must not break a list, and adding it again repairs it
+            logger.error("%s", problem)
+            manifest = None
+        if manifest is None:
+            return AssetState()
+        missing = await self.run(workspace, self.store.missing, pin, manifest)
+        received = manifest.size - sum(map(manifest.piece_size, missing))
+        state = AssetState(not missing, manifest.size, received, len(manifest.paths), manifest.paths[0])
+        return state if missing else self._ready.put(pin.folder, state)
+
+    async def read(self, workspace: str, pin: Pin, start: int, length: int) -> bytes:
+        """See `AssetStore.read`. Raises NotFound if the piece is missing, and Damaged."""
+        try:
+            return await self.run(workspace, self.store.read, pin, start, length)
+        except (ObjectNotFound, Damaged) as problem:
+            self._ready.discard(pin.folder)
+            if isinstance(problem, Damaged):
+                raise
+            raise NotFound(f"piece {start // PIECE_BYTES} of asset", pin.id) from None

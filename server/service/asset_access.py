@@ -1,0 +1,212 @@
+"""One caller's access to the assets of a project (SPEC J)."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import logging
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Literal, NamedTuple
+
+from msgspec import Struct
+
+from ..assets.asset_service import AssetState
+from ..catalog.catalog_records import ProjectRecord
+from ..common.errors import BadRequest, NotFound, Unauthenticated
+from ..storage.assets.asset_manifest import ASSET_ID, AssetInvalid, FileSpan
+from ..storage.assets.asset_store import Pin, best_pins
+from ..storage.snapshots.signed_urls import SignatureInvalid
+from .download_access import SignedAccess
+from .permissions import ProjectAction
+from .project_access import ProjectAccess
+from .services import Services
+
+logger = logging.getLogger(__name__)
+#: Stands for the signature in the URLs of a project that anyone can read completely.
+UNSIGNED = "-"
+#: Assets of one request whose state is read at the same time.
+CONCURRENT_STATES = 8
+
+
+class AssetInfo(Struct, kw_only=True, omit_defaults=True):
+    """`size`, `received`: bytes of the files. `path`: of the first file. `added`: milliseconds since 1970.
+
+    `url`: only of a ready asset; append a path with percent-encoded segments. It works until `expires`, in milliseconds
+    since 1970, or without that for as long as the project is public. `files`: paths and sizes, only for a single asset.
+    """
+
+    id: str
+    state: Literal["missing", "ready"]
+    size: int
+    received: int
+    file_count: int
+    path: str
+    added: int
+    url: str | None = None
+    expires: int | None = None
+    files: list[tuple[str, int]] | None = None
+
+
+class AssetPage(Struct):
+    """`next`: pass it as `after` for the next page; null on the last one."""
+
+    assets: list[AssetInfo]
+    next: str | None = None
+
+
+class AssetFile(NamedTuple):
+    pin: Pin
+    span: FileSpan
+
+
+class AssetAccess:
+    """Denied actions raise as `ProjectAccess.require`. `root`: the path at which the server is mounted."""
+
+    def __init__(self, access: ProjectAccess, root: str = "") -> None:
+        self._access = access
+        self._assets = access.services.assets
+        self._workspace = access.record.workspace
+        self._root = root
+
+    async def begin_upload(self, id: str, manifest: bytes) -> list[int]:
+        """See `AssetService.begin_upload`."""
+        self._access.require(ProjectAction.ADD_ASSETS)
+        return await self._assets.begin_upload(self._access.record, _valid_id(id), manifest)
+
+    async def put_piece(self, id: str, number: int, client: str, read: Callable[[], Awaitable[bytes]]) -> None:
+        """Store a piece, which is only `read` if there is room. `client`: whose limit it counts towards. Raises
+        NotFound before the manifest, AssetInvalid, RateLimited."""
+        access = self._access
+        access.require(ProjectAction.ADD_ASSETS)
+        with self._assets.receiving(self._workspace, client, access.is_guest):
+            pin, manifest = await self._assets.find_upload(access.record, _valid_id(id))
+            if not 0 <= number < len(manifest.pieces):
+                raise AssetInvalid(f"there is no piece {number}: the asset has {len(manifest.pieces)}, counted from 0")
+            content = await read()
+            access.require(ProjectAction.ADD_ASSETS)
+            await self._assets.put_piece(self._workspace, pin, manifest, number, content)
+
+    async def page(self, after: str, limit: int) -> AssetPage:
+        """The assets of the project in the order of their ids."""
+        self._access.require(ProjectAction.LIST_ASSETS)
+        pins = [pin for id, pin in best_pins(await self._assets.all_pins(self._access.record)).items() if id > after]
+        infos = await self._describe_all([pin.id for pin in pins[:limit]], {pin.id: pin for pin in pins[:limit]})
+        self._access.require(ProjectAction.LIST_ASSETS)
+        return AssetPage(infos, pins[limit - 1].id if len(pins) > limit else None)
+
+    async def find_all(self, ids: Sequence[str]) -> list[AssetInfo]:
+        """Those of the assets that the project has."""
+        self._access.require(ProjectAction.VIEW_ASSETS)
+        return await self._describe_all([_valid_id(id) for id in dict.fromkeys(ids)], {})
+
+    async def get(self, id: str) -> AssetInfo:
+        """An asset with its files. Raises NotFound."""
+        found = await self.find_all([id])
+        pin = await self._assets.find_pin(self._access.record, id) if found else None
+        if pin is None:
+            raise NotFound("asset", id)
+        manifest = await self._assets.manifest(self._workspace, pin) if found[0].file_count else None
+        found[0].files = [] if manifest is None else [(path, span.size) for path, span in manifest.files()]
+        return found[0]
+
+    async def _describe_all(self, ids: list[str], known: dict[str, Pin]) -> list[AssetInfo]:
+        async def look_up(id: str) -> tuple[Pin, AssetState] | None:
+            pin = known.get(id) or await self._assets.find_pin(self._access.record, id)
+            return None if pin is None else (pin, await self._assets.state(self._workspace, pin))
+
+        found = []
+        for start in range(0, len(ids), CONCURRENT_STATES):
+            found += await asyncio.gather(*map(look_up, ids[start : start + CONCURRENT_STATES]))
+        self._access.require(ProjectAction.VIEW_ASSETS)  # the URLs are signed for the grant of this moment
+        return [self._describe(*each) for each in found if each is not None]
+
+    def _describe(self, pin: Pin, state: AssetState) -> AssetInfo:
+        info = AssetInfo(
+            id=pin.id,
+            state="ready" if state.is_ready else "missing",
+            size=state.size,
+            received=state.received,
+            file_count=state.file_count,
+            path=state.path,
+            added=int(pin.at * 1000),
+        )
+        if state.is_ready:
+            info.url, info.expires = self.sign(pin.id)
+        return info
+
+    def sign(self, id: str) -> tuple[str, int | None]:
+        """The base URL of an asset for this caller, and its expiry in milliseconds since 1970. It checks no rights.
+
+        The signature is in the path, because a relative URL drops the query.
+        """
+        access = self._access
+        grant = access.grant
+        assert grant is not None
+        signature = UNSIGNED
+        expires = None
+        if access.record.public is not True:
+            stamp = _public_stamp(access.record) if grant.source == "public" else grant.stamp
+            signature, seconds = access.services.signer.sign_asset(access.id, id, time.time(), stamp)
+            expires = seconds * 1000
+        return f"{self._root}/v1/assets/{access.id}/{signature}/{id}/", expires
+
+    async def remove(self, id: str) -> None:
+        """Remove an asset from all versions of this project. Raises NotFound."""
+        access = self._access
+        async with self._assets.lock(self._workspace):
+            access.require(ProjectAction.REMOVE_ASSETS)
+            if not (pins := await self._assets.all_pins(access.record, _valid_id(id))):
+                raise NotFound("asset", id)
+            await self._assets.unpin(self._workspace, pins)
+        logger.info("asset removed", extra=access.log_fields(asset=id))
+
+    async def file(self, id: str, path: str) -> AssetFile:
+        """Raises NotFound."""
+        self._access.require(ProjectAction.READ_ASSET)
+        pin = await self._assets.find_pin(self._access.record, _valid_id(id))
+        manifest = None if pin is None else await self._assets.manifest(self._workspace, pin)
+        if pin is None or manifest is None:
+            raise NotFound("asset", id)
+        if (span := manifest.find(path)) is None:
+            raise NotFound("file", path[:200])
+        return AssetFile(pin, span)
+
+    async def read(self, file: AssetFile, start: int, length: int) -> bytes:
+        """At least one of these bytes of a file. Raises as `AssetService.read`."""
+        return await self._assets.read(self._workspace, file.pin, file.span.start + start, length)
+
+
+async def verify_asset_url(services: Services, project: str, id: str, signature: str) -> SignedAccess:
+    """The access that the URL of an asset gives. Raises SignatureInvalid, which does not reveal whether the project
+    exists."""
+    signed = None if signature == UNSIGNED else services.signer.check_asset(project, id, signature, time.time())
+
+    def find() -> ProjectRecord:
+        record = services.catalog.projects.get(project)
+        if signed is None:
+            is_valid = record.public is True
+        elif signed.grant.startswith("p"):
+            is_valid = signed.grant == _public_stamp(record)
+        else:
+            is_valid = not signed.grant or services.authorizer.is_unchanged(project, signed.grant)
+        if not is_valid:
+            raise Unauthenticated
+        return record
+
+    try:
+        record = await services.catalog.look_up(find)
+    except (NotFound, Unauthenticated):
+        raise SignatureInvalid("the access that this URL came from has changed", "assets") from None
+    return SignedAccess(services, record, None if signed is None else signed.expires, ProjectAction.READ_ASSET)
+
+
+def _public_stamp(project: ProjectRecord) -> str:
+    """Like `Grant.stamp`, for the public role. URLs of assets live too long to outlast a change of it."""
+    return "p" + hashlib.sha256(repr(project.public).encode()).hexdigest()[:8]
+
+
+def _valid_id(id: str) -> str:
+    if not ASSET_ID.fullmatch(id):
+        raise BadRequest(f"{id[:80]!r} is not the id of an asset, which has 64 lowercase hexadecimal digits")
+    return id

@@ -1,0 +1,1 @@
+"""The format of assets, and their objects in a folder or bucket."""

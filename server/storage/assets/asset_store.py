@@ -1,0 +1,127 @@
+"""The objects of assets in a folder or bucket. Blocking and thread-safe.
+
+    assets/<home>/<id>/manifest, 0, 1, ...          home: the project that received the upload
+    pins/<workspace>/<project>/<id>.<home>.<size>   empty; workspace: the SHA-256 of its name
+
+A *pin* is the right of a project to read an asset. It is written before the bytes, so bytes without a pin are garbage.
+Uploads are never shared between projects by their id; otherwise an id would reveal and grant something.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Iterable, Iterator
+
+from msgspec import Struct
+
+from ...common.errors import Damaged
+from ..object_store import ObjectNotFound, ObjectStore
+from .asset_manifest import PIECE_BYTES, AssetInvalid, AssetManifest, load_manifest
+
+ASSETS = "assets/"
+PINS = "pins/"
+MANIFEST = "manifest"
+PIN_NAME = re.compile(r"pins/([0-9a-f]{64})/([0-9a-f]{32})/([0-9a-f]{64})\.([0-9a-f]{32})\.([0-9]{1,19})")
+
+
+class Pin(Struct, frozen=True):
+    """`workspace`: see `workspace_key`. `size`: `AssetManifest.stored_size`, or 0 if the pin was copied before the
+    manifest had arrived. `at`: when it was written, in seconds since 1970."""
+
+    workspace: str
+    project: str
+    id: str
+    home: str
+    size: int
+    at: float = 0.0
+
+    @property
+    def name(self) -> str:
+        return f"{PINS}{self.workspace}/{self.project}/{self.id}.{self.home}.{self.size}"
+
+    @property
+    def folder(self) -> str:
+        """The prefix of the asset's objects. Pins with the same folder share their bytes."""
+        return f"{ASSETS}{self.home}/{self.id}/"
+
+
+def workspace_key(workspace: str) -> str:
+    """Names of workspaces are not valid object names, and can identify a customer."""
+    return hashlib.sha256(workspace.encode()).hexdigest()
+
+
+def pinned_bytes(pins: Iterable[Pin]) -> int:
+    """The bytes that these pins keep. Shared ones count once."""
+    sizes: dict[str, int] = {}
+    for pin in pins:
+        sizes[pin.folder] = max(pin.size, sizes.get(pin.folder, 0))
+    return sum(sizes.values())
+
+
+def best_pins(pins: Iterable[Pin]) -> dict[str, Pin]:
+    """One pin for each id, of the pins of one project. There can be several after an interrupted change."""
+    return {pin.id: pin for pin in sorted(pins, key=lambda pin: (pin.id, pin.size, pin.home))}
+
+
+class AssetStore:
+    """All methods raise ObjectStoreError."""
+
+    def __init__(self, objects: ObjectStore) -> None:
+        self.objects = objects
+
+    def pins(self, workspace: str = "", project: str = "", id: str = "") -> Iterator[Pin]:
+        """All pins, or those of a workspace (by its key), of one of its projects, or of one asset there."""
+        prefix = PINS + "".join(f"{part}/" for part in (workspace, project) if part) + id
+        for stored in self.objects.names(prefix):
+            if match := PIN_NAME.fullmatch(stored.name):
+                yield Pin(match[1], match[2], match[3], match[4], int(match[5]), stored.at)
+
+    def put_pin(self, pin: Pin) -> None:
+        self.objects.put(pin.name, b"")
+
+    def delete_pin(self, pin: Pin) -> None:
+        self.objects.delete(pin.name)
+
+    def read_manifest(self, pin: Pin) -> bytes | None:
+        """None if it has not arrived."""
+        try:
+            return self.objects.get(pin.folder + MANIFEST)
+        except ObjectNotFound:
+            return None
+
+    def manifest(self, pin: Pin) -> AssetManifest | None:
+        """None if it has not arrived. Raises Damaged."""
+        encoded = self.read_manifest(pin)
+        return None if encoded is None else load_stored_manifest(pin, encoded)
+
+    def put_manifest(self, pin: Pin, encoded: bytes) -> None:
+        self.objects.put(pin.folder + MANIFEST, encoded)
+
+    def missing(self, pin: Pin, manifest: AssetManifest) -> list[int]:
+        """The numbers of the pieces that are absent or have the wrong size. Without any, the asset is ready."""
+        sizes = {stored.name.removeprefix(pin.folder): stored.size for stored in self.objects.names(pin.folder)}
+        numbers = range(len(manifest.pieces))
+        return [number for number in numbers if sizes.get(str(number)) != manifest.piece_size(number)]
+
+    def put_piece(self, pin: Pin, manifest: AssetManifest, number: int, content: bytes) -> None:
+        """Raises AssetInvalid, and then stores nothing."""
+        manifest.check_piece(number, content)
+        self.objects.put(f"{pin.folder}{number}", content)
+
+    def read(self, pin: Pin, start: int, length: int) -> bytes:
+        """Read from the joined files, at most to the end of the piece at `start`. Raises ObjectNotFound, Damaged."""
+        number, offset = divmod(start, PIECE_BYTES)
+        length = min(length, PIECE_BYTES - offset)
+        content = self.objects.read(f"{pin.folder}{number}", offset, length)
+        if len(content) != length:
+            raise Damaged(f"piece {number} of asset {pin.id}", "is too short; add the same files again")
+        return content
+
+
+def load_stored_manifest(pin: Pin, encoded: bytes) -> AssetManifest:
+    """Raises Damaged."""
+    try:
+        return load_manifest(pin.id, encoded)
+    except AssetInvalid:
+        raise Damaged(f"the manifest of asset {pin.id}", "does not match its id; add the same files again") from None

@@ -1,0 +1,101 @@
+"""Uploads and reads the assets of a project with plain requests, as the protocol describes them."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Mapping
+from typing import Any
+from urllib.parse import quote
+
+import httpx
+
+PIECE = 4 << 20
+BINARY = {"content-type": "application/octet-stream"}
+#: A table of layers, each with a file.
+LAYERS: dict[str, Any] = {
+    "type": "object",
+    "properties": {
+        "layer": {
+            "type": "array",
+            "items": {
+                "type": "object",
+                "required": ["id"],
+                "properties": {"id": {"type": "string"}, "model": {"type": "string", "format": "asset"}},
+            },
+        }
+    },
+}
+
+
+class AssetFiles:
+    """Files by path, with the manifest and pieces of their asset. It shares no code with the server."""
+
+    def __init__(self, files: Mapping[str, bytes]) -> None:
+        self.files = dict(sorted(files.items(), key=lambda file: file[0].encode("utf-16-be")))
+        joined = b"".join(self.files.values())
+        self.pieces = [joined[start : start + PIECE] for start in range(0, len(joined), PIECE)]
+        document = {
+            "files": [[path, len(content)] for path, content in self.files.items()],
+            "pieces": [hashlib.sha256(piece).hexdigest() for piece in self.pieces],
+        }
+        self.manifest = json.dumps(document, separators=(",", ":"), ensure_ascii=False).encode()
+        self.id = hashlib.sha256(self.manifest).hexdigest()
+        #: The reference to the first file.
+        self.ref = f"asset:{self.id}/{next(iter(self.files), '')}"
+
+
+class ProjectAssets:
+    """The assets of one project. Without `token`, requests have the headers of `http`."""
+
+    def __init__(self, http: httpx.Client, project: str, token: str | None = None) -> None:
+        self.http = http
+        self.project = project
+        self.path = f"/v1/projects/{project}/assets"
+        self.headers = {} if token is None else {"authorization": f"Bearer {token}"}
+
+    def put_manifest(self, asset: AssetFiles) -> httpx.Response:
+        return self.http.put(f"{self.path}/{asset.id}", content=asset.manifest, headers=self.headers | BINARY)
+
+    def put_piece(self, asset: AssetFiles, number: int, content: bytes | None = None) -> httpx.Response:
+        content = asset.pieces[number] if content is None else content
+        return self.http.put(f"{self.path}/{asset.id}/{number}", content=content, headers=self.headers | BINARY)
+
+    def missing(self, asset: AssetFiles) -> list[int]:
+        """Send the manifest, which must be accepted."""
+        response = self.put_manifest(asset)
+        assert response.status_code == 200, response.text
+        return list(response.json()["missing"])
+
+    def add(self, files: Mapping[str, bytes] | AssetFiles) -> AssetFiles:
+        asset = files if isinstance(files, AssetFiles) else AssetFiles(files)
+        for number in self.missing(asset):
+            response = self.put_piece(asset, number)
+            assert response.status_code == 204, response.text
+        assert self.missing(asset) == []
+        return asset
+
+    def get(self, asset: AssetFiles) -> httpx.Response:
+        return self.http.get(f"{self.path}/{asset.id}", headers=self.headers)
+
+    def remove(self, asset: AssetFiles) -> httpx.Response:
+        return self.http.delete(f"{self.path}/{asset.id}", headers=self.headers)
+
+    def url(self, asset: AssetFiles) -> str:
+        """The base URL of an asset, which must be ready."""
+        info = self.get(asset).json()
+        assert info.get("state") == "ready", info
+        return str(info["url"])
+
+    def download(self, asset: AssetFiles) -> dict[str, bytes]:
+        url = self.url(asset)
+        return {path: self.http.get(url + quote(path)).raise_for_status().content for path in asset.files}
+
+    def set_layer(self, id: str, ref: str | None) -> int:
+        """Set the file of a row of `LAYERS`. Returns the version."""
+        change = ["s", "layer", [id], {"model": ref}]
+        response = self.http.post(
+            f"/v1/projects/{self.project}/mutations", json={"changes": [change]}, headers=self.headers
+        )
+        assert response.status_code == 200, response.text
+        return int(response.json()["version"])
