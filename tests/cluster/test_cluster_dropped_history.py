@@ -12,6 +12,7 @@ import pytest
 from sharelite.common.names import CATALOG_ID
 from sharelite.config import BackupPolicy
 from sharelite.replication import file_copies
+from sharelite.replication.catch_up import TRIM_CHECK_SECONDS
 from sharelite.storage.folder_store import open_store
 from tests.http.test_dropped_history import contract
 from tests.support.backup_stores import backup_index
@@ -220,6 +221,9 @@ def pass_days(cluster: ClusterProcesses, days: range, marker: str) -> None:
         cluster.leader()
         if not remains():
             return
+        if day > days.start + 1:
+            # A jump of the clocks causes an election, and the check that it triggers may find no leader.
+            time.sleep(2 * TRIM_CHECK_SECONDS)
     try:
         wait_for(lambda: not remains(), 60)
     finally:

@@ -6,8 +6,8 @@ import os
 import pty
 import re
 import select
-import signal
 import struct
+import subprocess
 import sys
 import termios
 import time
@@ -18,6 +18,13 @@ from fcntl import ioctl
 TIMEOUT = 60.0
 #: Escape sequences that move the cursor or set colours; removed from the shown text.
 ESCAPES = re.compile(r"\x1b(?:\[[0-9;?]*[A-Za-z]|[=>78]|\([AB0])")
+#: Runs a program in a terminal. With `pty.fork`, the child could wait forever for a lock of one of our other threads.
+LAUNCHER = """
+import os, signal, sys
+os.login_tty(int(sys.argv[1]))
+signal.signal(signal.SIGINT, signal.SIG_DFL)  # shells start background jobs with SIGINT ignored
+os.execv(sys.argv[2], sys.argv[2:])
+"""
 
 
 class Terminal:
@@ -60,25 +67,18 @@ class Terminal:
 @contextmanager
 def at_terminal(*args: str, columns: int = 100, environment: Mapping[str, str] | None = None) -> Iterator[Terminal]:
     """Run `python -m sharelite ARGS` until the end of the block."""
-    process, file = pty.fork()
-    if process == 0:
-        signal.signal(signal.SIGINT, signal.SIG_DFL)  # Shells start background jobs with SIGINT ignored.
-        mine = {**os.environ, "TERM": "xterm", "PROMPT_TOOLKIT_NO_CPR": "1", **(environment or {})}
-        os.execve(sys.executable, [sys.executable, "-m", "sharelite", *args], mine)
+    file, programs_end = pty.openpty()
+    ioctl(file, termios.TIOCSWINSZ, struct.pack("HHHH", 40, columns, 0, 0))
+    mine = {**os.environ, "TERM": "xterm", "PROMPT_TOOLKIT_NO_CPR": "1", **(environment or {})}
+    command = [sys.executable, "-c", LAUNCHER, str(programs_end), sys.executable, "-m", "sharelite", *args]
+    process = subprocess.Popen(command, env=mine, pass_fds=[programs_end])
+    os.close(programs_end)
     try:
-        ioctl(file, termios.TIOCSWINSZ, struct.pack("HHHH", 40, columns, 0, 0))
         yield Terminal(file)
     finally:
-        os.close(file)
-        _reap(process)
-
-
-def _reap(process: int) -> None:
-    """Wait for the program, which ends when its terminal closes; kill it if it does not."""
-    end = time.monotonic() + 5
-    while os.waitpid(process, os.WNOHANG)[0] == 0:
-        if time.monotonic() > end:
-            os.kill(process, 9)
-            os.waitpid(process, 0)
-            return
-        time.sleep(0.02)
+        os.close(file)  # this ends the program
+        try:
+            process.wait(5)
+        except subprocess.TimeoutExpired:
+            process.kill()
+            process.wait()
