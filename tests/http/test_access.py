@@ -26,6 +26,7 @@ from sharelite.api.websocket.sql_connection import REQUEST_TYPES
 from sharelite.config import BackupPolicy, Limits
 from sharelite.sync.sessions.session_messages import Message
 from tests.support.in_process_cluster import in_process_cluster
+from tests.support.project_assets import AssetFiles, ProjectAssets
 from tests.support.server_thread import TIMEOUT, ServerThread, location
 from tests.support.waiting import wait_for
 
@@ -103,6 +104,8 @@ ROWS = {
 }
 ROLES = {"writer": {"*": {"read": True}, "note": {"write": True}}, "guest": {"note": {"write": True}}}
 CONTRACT = {"type": "object", "properties": {"note": ROWS, "task": ROWS}, "x-access": ROLES}
+#: No row refers to it.
+ASSET = AssetFiles({"plan.txt": b"plan"})
 
 # fmt: off
 TABLE = [
@@ -168,6 +171,20 @@ TABLE = [
          "GET /v1/snapshots/{project}/{signed_file}"),
     Case("401  401  ok   404  404  ok   ok   403  ok   ok   ok   ok   ok   ok   ok", f"GET {P}/export?format=ndjson"),
     Case("401  401  ok   404  404  ok   ok   403  ok   ok   ok   ok   ok   ok   ok", f"GET {P}/search?text=harbour"),
+
+    #     none bad  pub  othr crea read part hide edit own  mrea mown lrea ledi adm
+    Case("401  401  401  404  404  403  403  403  ok   ok   403  ok   403  ok   ok", f"PUT {P}/assets/{{asset}}",
+         ASSET.manifest),
+    Case("401  401  401  404  404  403  403  403  ok   ok   403  ok   403  ok   ok", f"PUT {P}/assets/{{asset}}/0",
+         ASSET.pieces[0]),
+    Case("401  401  401  404  404  403  403  403  ok   ok   403  ok   403  ok   ok", f"GET {P}/assets"),
+    Case("401  401  ok   404  404  ok   ok   403  ok   ok   ok   ok   ok   ok   ok", f"GET {P}/assets?ids={{asset}}"),
+    Case("401  401  ok   404  404  ok   ok   403  ok   ok   ok   ok   ok   ok   ok", f"GET {P}/assets/{{asset}}"),
+    Case("401  401  401  404  404  403  403  403  403  ok   403  ok   403  403  ok", f"DELETE {P}/assets/{{asset}}"),
+    Case("403  403  ok   403  403  403  403  403  403  403  403  403  403  403  403",
+         "GET /v1/assets/{project}/-/{asset}/plan.txt"),
+    Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok",
+         "GET /v1/assets/{project}/{asset_signature}/{asset}/plan.txt"),
 
     #     none bad  pub  othr crea read part hide edit own  mrea mown lrea ledi adm
     Case("401  401  401  404  404  403  ok   ok   ok   ok   403  ok   403  ok   ok", f"POST {P}/mutations", NOTE),
@@ -345,13 +362,12 @@ def answer(site: Site, case: Case, caller: str) -> str:
         kind, target, *_ = scene.fill(case.action).split()
         body = scene.fill(case.body)
         token = scene.fill(CALLERS[caller])
-        is_sharing = "/members" in target or "/links" in target
-        before = scene.state(is_sharing) if case.expected[caller] != "ok" and kind != "GET" else None
+        before = scene.state(target) if case.expected[caller] != "ok" and kind != "GET" else None
         if kind in ("live", "sql"):
             result = send_message(scene, token, kind, {"type": target, **(body or {})})
         else:
             result = send_request(scene, token, kind, target, body)
-        assert before is None or scene.state(is_sharing) == before, f"the request of {caller} had an effect: {result}"
+        assert before is None or scene.state(target) == before, f"the request of {caller} had an effect: {result}"
         return result
 
 
@@ -466,9 +482,10 @@ class Scene:
             return {name: self.fill(each) for name, each in value.items()}
         return value
 
-    def state(self, is_sharing: bool) -> tuple[Any, ...]:
+    def state(self, request: str) -> tuple[Any, ...]:
         path = f"/v1/projects/{self.target}"
-        lists = ("members", "links") if is_sharing else ("versions",)
+        is_sharing = "/members" in request or "/links" in request
+        lists = ("members", "links") if is_sharing else ("assets",) if "/assets" in request else ("versions",)
         return self._settings(path), *[self.site.admin("GET", f"{path}/{each}") for each in lists]
 
     def _settings(self, path: str) -> tuple[Any, ...]:
@@ -540,6 +557,17 @@ class Scene:
     def signed_file(self) -> str:
         """For the public project, this has no signature."""
         return str(self.site.admin("GET", f"{self._path}/snapshot")["url"]).rpartition("/")[2]
+
+    @property
+    def asset(self) -> str:
+        assets = ProjectAssets(self.site.server.http, self.project, ADMIN)
+        if not assets.get(ASSET).is_success:
+            assets.add(ASSET)
+        return ASSET.id
+
+    @property
+    def asset_signature(self) -> str:
+        return str(self.site.admin("GET", f"{self._path}/assets/{self.asset}")["url"]).split("/")[4]
 
     @property
     def named(self) -> int:

@@ -221,6 +221,21 @@ def test_a_signature_expires_and_belongs_to_one_key() -> None:  # I7, I8
         Signer(b"j" * 32).check("p", "f", signature, now)
 
 
+def test_the_signature_of_an_asset_lasts_a_day_and_opens_no_snapshot() -> None:  # J21
+    signer = Signer(b"k" * 32)
+    midnight = 20_000 * 86_400
+    signature, expires = signer.sign_asset("p", "f", midnight + 1, "")
+    assert signer.sign_asset("p", "f", midnight + 86_399, "") == (signature, midnight + 2 * 86_400)
+    assert signer.check_asset("p", "f", signature, expires - 1).expires == expires
+    for check, text, now in (
+        (signer.check_asset, signature, expires),
+        (signer.check, signature, midnight),
+        (signer.check_asset, signer.sign("p", "f", midnight, None), midnight),
+    ):
+        with pytest.raises(SignatureInvalid):
+            check("p", "f", text, now)
+
+
 def test_every_signed_url_expires_soon_after_its_token(server: ServerThread, project: str) -> None:  # I8
     retired = retire_snapshot(server, project)
     newest = snapshot(server, project)

@@ -15,6 +15,7 @@ from sharelite.app import Sharelite
 from sharelite.common.errors import Forbidden, NotFound, Unavailable
 from sharelite.common.model import Edit, Mutation, Statement
 from sharelite.processes.budget import Reservation
+from sharelite.service.asset_access import AssetAccess
 from sharelite.service.download_access import DownloadAccess, SignedAccess
 from sharelite.service.history_access import HistoryAccess
 from sharelite.service.permissions import ProjectAction
@@ -23,9 +24,11 @@ from sharelite.service.sharing_access import SharingAccess
 from sharelite.service.sql_access import SqlAccess, SqlSession
 from sharelite.sql.sql_requests import SqlRequest
 from sharelite.transfer.csv.csv_import import CsvOptions
+from tests.support.project_assets import AssetFiles
 from tests.unit.api.test_embedded import run
 
 Action = Callable[[ProjectAccess], Awaitable[object]]
+ASSET = AssetFiles({"plan.txt": b"plan"})
 READS: list[Action] = [
     lambda access: access.contract(None),
     lambda access: access.tables(None),
@@ -36,8 +39,14 @@ READS: list[Action] = [
     lambda access: HistoryAccess(access).diff(0, None, 0, 10),
     lambda access: DownloadAccess(access).database(None),
     lambda access: DownloadAccess(access).newest(),
+    lambda access: AssetAccess(access).find_all([ASSET.id]),
+    lambda access: AssetAccess(access).get(ASSET.id),
 ]
 WRITES: list[Action] = [
+    lambda access: AssetAccess(access).begin_upload(ASSET.id, ASSET.manifest),
+    lambda access: AssetAccess(access).put_piece(ASSET.id, 0, "eve", lambda: asyncio.sleep(0, ASSET.pieces[0])),
+    lambda access: AssetAccess(access).page("", 10),
+    lambda access: AssetAccess(access).remove(ASSET.id),
     lambda access: access.mutate(Mutation("eve", Edit(()))),
     lambda access: access.import_csv(b"id\na\n", CsvOptions("note")),
     lambda access: access.update(public=True),
@@ -80,12 +89,11 @@ def test_each_action_needs_the_rights_of_its_moment(tmp_path: Path) -> None:  # 
     run(tmp_path, scenario)
 
 
-def test_a_signed_url_allows_nothing_but_its_snapshot(tmp_path: Path) -> None:  # P3
+@pytest.mark.parametrize("action", [ProjectAction.READ_SNAPSHOT, ProjectAction.READ_ASSET])
+def test_a_signed_url_allows_nothing_but_its_file(tmp_path: Path, action: ProjectAction) -> None:  # P3
     async def scenario(app: Sharelite) -> None:
         access = await find(app, Identity("eve", {"default": "owner"}))
-        await expect(
-            Forbidden, SignedAccess(access.services, access.record, 2**40, ProjectAction.READ_SNAPSHOT), READS + WRITES
-        )
+        await expect(Forbidden, SignedAccess(access.services, access.record, 2**40, action), READS + WRITES)
 
     run(tmp_path, scenario)
 

@@ -35,6 +35,14 @@ def test_stored_objects_keep_their_bytes(backup: ObjectStore) -> None:  # A1
     assert found is not None and found.size == 76_800
 
 
+def test_a_range_ends_with_its_object(backup: ObjectStore) -> None:  # J20
+    backup.put("assets/0", b"0123456789")
+    ranges = [backup.read("assets/0", start, length) for start, length in ((0, 1), (2, 3), (8, 5), (10, 1))]
+    assert ranges == [b"0", b"234", b"89", b""]
+    with pytest.raises(ObjectNotFound, match="assets/1"):
+        backup.read("assets/1", 0, 1)
+
+
 def test_a_missing_object_is_reported(backup: ObjectStore) -> None:  # A1
     assert backup.stat("projects/none") is None
     backup.delete("projects/none")
