@@ -328,6 +328,7 @@ class Sharelite(Starlette):
         sockets = WebSockets(services, settings)
         backend = Backend(services, sockets, settings)
         catalog.on_access_change += [sockets.update_rights, backend.sql_sockets.update_rights, services.update_rights]
+        catalog.on_fork.append(services.asset_copies.fork)
         catalog.on_stop.append(backend.on_project_stopped)
         catalog.on_withdraw.append(backend.disconnect)
         node.links.handle(SqlForLeader, partial(answer_follower, services))

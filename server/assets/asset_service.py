@@ -145,6 +145,11 @@ class AssetService:
         """Hold this while you change the pins of a workspace."""
         return self._locks.setdefault(workspace, asyncio.Lock())
 
+    def pruning_lock(self, project: str) -> asyncio.Lock:
+        """Held while a project is pruned. Hold it from writing pins until the commit that refers to them, and take it
+        before `lock`."""
+        return self._locks.setdefault(f"{project} pruning", asyncio.Lock())
+
     async def all_pins(self, project: ProjectRecord, id: str = "") -> list[Pin]:
         """The pins of a project, or those for one id, as they are stored now."""
         if self._store is None:

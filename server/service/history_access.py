@@ -175,18 +175,21 @@ class HistoryAccess:
         async with access.hold(ProjectAction.MERGE) as project, other.hold(ProjectAction.COPY) as source:
             for each in (project, source):
                 await self._texts.flush(each)
-            done = await project_merge.merge(
-                project,
-                source,
-                self._user,
-                lambda: (access.require(ProjectAction.MERGE), other.require(ProjectAction.COPY)),
-                by_name=self._name,
-                id=id,
-                tag=tag,
-                body_hash=body_hash,
-                prefer=prefer,
-                dry_run=dry_run,
-            )
+            copies = access.services.asset_copies
+            with copies.copying(source.id, source.version):
+                done = await project_merge.merge(
+                    project,
+                    source,
+                    self._user,
+                    lambda: (access.require(ProjectAction.MERGE), other.require(ProjectAction.COPY)),
+                    lambda values: copies.merging(other.id, access.id, values),
+                    by_name=self._name,
+                    id=id,
+                    tag=tag,
+                    body_hash=body_hash,
+                    prefer=prefer,
+                    dry_run=dry_run,
+                )
             types = _column_types(project)
         if done.outcome.kind == "committed":
             extra = access.log_fields(version=done.outcome.version)

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import NamedTuple
 
+from ..assets.asset_copies import AssetCopies
 from ..assets.asset_service import AssetService
 from ..backup.backup_scheduler import BackupScheduler
 from ..backup.restore_service import RestoreService
@@ -61,6 +62,7 @@ class Services:
         self.exports = exports
         self.scope_files = scope_files
         self.assets = assets
+        self.asset_copies = AssetCopies(catalog, assets, limits)
         self.texts = texts
         self.backup = backup
         self.webhooks = webhooks

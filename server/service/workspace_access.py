@@ -120,7 +120,8 @@ class WorkspaceAccess:
             else:
                 version = await project.history.resolve_version(version)
             source.require(ProjectAction.COPY)  # this node may have caught up with new rules
-        return await self._catalog.fork(source.id, version, settings, self._user)
+        with self.services.asset_copies.copying(source.id, project.version if version is None else version):
+            return await self._catalog.fork(source.id, version, settings, self._user)
 
     async def begin_import(self, settings: ProjectSettings, size: int) -> Import:
         begun = await self.services.imports.begin(self._for_new_project(settings), size, self._user)

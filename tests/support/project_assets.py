@@ -54,6 +54,40 @@ class ProjectAssets:
         self.path = f"/v1/projects/{project}/assets"
         self.headers = {} if token is None else {"authorization": f"Bearer {token}"}
 
+    @classmethod
+    def create(cls, http: httpx.Client, workspace: str) -> ProjectAssets:
+        """Create a project of `LAYERS`."""
+        response = http.post(f"/v1/workspaces/{workspace}/projects", json={"contract": LAYERS})
+        return cls(http, response.raise_for_status().json()["id"])
+
+    def workspace(self) -> str:
+        return str(self.http.get(f"/v1/projects/{self.project}", headers=self.headers).json()["workspace"])
+
+    def workspace_bytes(self) -> int:
+        return int(self.http.get(f"/v1/workspaces/{self.workspace()}", headers=self.headers).json()["usage"]["bytes"])
+
+    def fork(self, workspace: str = "", version: int | None = None, **members: Any) -> ProjectAssets:
+        path = f"/v1/workspaces/{workspace or self.workspace()}/projects"
+        origin = {"project": self.project} | ({} if version is None else {"version": version})
+        response = self.http.post(path, json={"from": origin, **members}, headers=self.headers)
+        assert response.status_code == 201, response.text
+        fork = ProjectAssets(self.http, response.json()["id"])
+        fork.headers = self.headers
+        return fork
+
+    def merge(self, other: ProjectAssets, **members: Any) -> httpx.Response:
+        body = {"from": other.project, **members}
+        return self.http.post(f"/v1/projects/{self.project}/merge", json=body, headers=self.headers)
+
+    def ids(self) -> set[str]:
+        """The ids of all assets, ready or not."""
+        ids: set[str] = set()
+        page: dict[str, Any] = {"next": ""}
+        while page["next"] is not None:
+            page = self.http.get(self.path, params={"after": page["next"]}, headers=self.headers).json()
+            ids.update(asset["id"] for asset in page["assets"])
+        return ids
+
     def put_manifest(self, asset: AssetFiles) -> httpx.Response:
         return self.http.put(f"{self.path}/{asset.id}", content=asset.manifest, headers=self.headers | BINARY)
 

@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 import apsw
 from msgspec import Struct
@@ -56,6 +56,8 @@ if TYPE_CHECKING:
     from ...storage.snapshots.manifest import Manifest, Snapshot
     from ..project import Project
     from ..snapshots.snapshot_publisher import Publisher
+
+T = TypeVar("T")
 
 #: Seconds for which a comparison is cached, so that a client can fetch it page by page.
 CACHE_SECONDS = 30.0
@@ -243,6 +245,22 @@ class History:
         async with self._snapshot_lock, self._build_limit.hold(self._project.id):  # without a reader thread
             self.require_kept(version)
             return await self._project.readers.run(self._publisher.past_snapshots.snapshot, version)
+
+    async def read_version(self, version: int, function: Callable[[apsw.Connection], T]) -> T:
+        """Run a function on a reader thread, with the database of this version. Raises what `snapshot` raises."""
+
+        def read_current(statements: StatementRunner) -> list[T]:
+            with consistent_read(statements) as current:
+                return [function(statements.connection)] if current == version else []
+
+        def read_snapshot() -> T:
+            with self._open_snapshot(version) as snapshot:
+                return function(snapshot)
+
+        if version == self._project.version and (found := await self._project.readers.query(read_current)):
+            return found[0]
+        await self.snapshot(version)
+        return await self._project.readers.run(read_snapshot)
 
     async def contract(self, version: int | None) -> Contract:
         """Return the contract of a version (None: the current one). Raises what `snapshot` raises."""

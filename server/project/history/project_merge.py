@@ -3,8 +3,8 @@ another (SPEC H9). Event loop's thread; logs are read on reader threads."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import AsyncExitStack
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, nullcontext, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from ...common.cancellation import uncancelled
 from ...common.errors import NotLeading, Rejected
-from ...common.model import Change, MergeSource, Mutation, MutationId, Outcome, PreparedChanges, ValidationError
+from ...common.model import Change, MergeSource, Mutation, MutationId, Outcome, PreparedChanges, ValidationError, Value
 from ...processes.budget import Reservation
 from ...sql.reads import consistent_read
 from ...sql.statement_runner import StatementRunner
@@ -27,6 +27,7 @@ from ...sync.log.schema_steps import rewrites_rows
 from ...sync.mutations.open_transaction import OpenTransaction
 from ...sync.wire_format import encode_key
 from ..project_interfaces import CheckAccess
+from .asset_references import referring_values
 from .project_history import commit_at
 
 if TYPE_CHECKING:
@@ -34,6 +35,10 @@ if TYPE_CHECKING:
 
 #: Maximum conflicts listed in a rejection.
 MAX_LISTED_CONFLICTS = 100
+#: A merge starts again after it has copied assets, and may then find more.
+ATTEMPTS = 4
+#: Gives the project the assets that values of the other one refer to. They are kept until the `with` block ends.
+CopyAssets = Callable[[Collection[Value]], AbstractAsyncContextManager[None]]
 
 
 class MergeOutcome(Struct, frozen=True):
@@ -46,11 +51,19 @@ class MergeOutcome(Struct, frozen=True):
     conflicts: tuple[MergeConflict, ...] = ()
 
 
+class _NeedsAssets(Rejected):
+    """The changes refer to assets. They are copied while the pipeline is free, so that no commit waits for a bucket."""
+
+    def __init__(self) -> None:
+        super().__init__("conflict", "references to assets have changed in the meantime; repeat the merge")
+
+
 async def merge(
     project: Project,
     other: Project,
     by: str,
     check_access: CheckAccess,
+    copy_assets: CopyAssets,
     *,
     by_name: str | None = None,
     id: MutationId | None = None,
@@ -69,7 +82,7 @@ async def merge(
         and (outcome := await project.history.original_outcome(make_mutation(PreparedChanges(0)))) is not None
     ):
         return await _recorded_outcome(project, other, outcome)
-    return await _merge(project, other, make_mutation, prefer, dry_run, check_access)
+    return await _merge(project, other, make_mutation, prefer, dry_run, check_access, copy_assets)
 
 
 async def _recorded_outcome(project: Project, other: Project, outcome: Outcome) -> MergeOutcome:
@@ -88,8 +101,10 @@ async def _merge(
     prefer: Prefer | None,
     dry_run: bool,
     check_access: CheckAccess,
+    copy_assets: CopyAssets,
 ) -> MergeOutcome:
     result = MergeResult([], [])
+    references: set[Value] = set()
     # Merges in both directions at once would each start from rows that the other one is about to change.
     async with min(project, other, key=lambda each: each.id).history.merge_lock, AsyncExitStack() as stack:
         memory = stack.enter_context(project.history.reserve_memory())
@@ -106,6 +121,12 @@ async def _merge(
             nonlocal result
             if is_unchanged():
                 result = await other.readers.query(compare)
+            if is_unchanged() and not dry_run and (prefer is not None or not result.conflicts):
+                found = await project.readers.run_cleanup(referring_values, result.changes)
+                if not found <= references:
+                    check_access()
+                    references.update(found)
+                    raise _NeedsAssets
             check_access()
             return work
 
@@ -128,7 +149,13 @@ async def _merge(
         def mutation(prepared: PreparedChanges) -> Mutation:
             return make_mutation(replace(prepared, source=source) if theirs else prepared)
 
-        written = await project.history.write(changes, mutation, False, dry_run)
+        for _ in range(ATTEMPTS):
+            async with copy_assets(frozenset(references)) if references else nullcontext():
+                with suppress(_NeedsAssets):
+                    written = await project.history.write(changes, mutation, False, dry_run)
+                    break
+        else:
+            raise _NeedsAssets
     if written.repeated:
         return await _recorded_outcome(project, other, written.outcome)
     return MergeOutcome(written.outcome, source, written.changes, tuple(result.conflicts))

@@ -22,6 +22,8 @@ from .asset_manifest import PIECE_BYTES, AssetInvalid, AssetManifest, load_manif
 ASSETS = "assets/"
 PINS = "pins/"
 MANIFEST = "manifest"
+#: An empty object that tells an asset that has lost a piece from an upload that was abandoned.
+COMPLETE = "complete"
 PIN_NAME = re.compile(r"pins/([0-9a-f]{64})/([0-9a-f]{32})/([0-9a-f]{64})\.([0-9a-f]{32})\.([0-9]{1,19})")
 
 
@@ -103,6 +105,11 @@ class AssetStore:
         sizes = {stored.name.removeprefix(pin.folder): stored.size for stored in self.objects.names(pin.folder)}
         numbers = range(len(manifest.pieces))
         return [number for number in numbers if sizes.get(str(number)) != manifest.piece_size(number)]
+
+    def mark_complete(self, pin: Pin) -> None:
+        """Call this when no piece is missing."""
+        if self.objects.stat(pin.folder + COMPLETE) is None:
+            self.objects.put(pin.folder + COMPLETE, b"")
 
     def put_piece(self, pin: Pin, manifest: AssetManifest, number: int, content: bytes) -> None:
         """Raises AssetInvalid, and then stores nothing."""
