@@ -358,7 +358,7 @@ class Sharelite(Starlette):
         stack.push_async_callback(asyncio.to_thread, threads.shutdown, cancel_futures=True)
         if address is None:
             return AssetService(catalog, None, threads, settings.limits, None)
-        store = AssetStore(await asyncio.to_thread(open_store, address))
+        store = AssetStore(await asyncio.to_thread(open_store, address, settings.limits.asset_bucket_seconds))
         data_disk = settings.data if shares_disk(address, settings.data) else None
         return AssetService(catalog, store, threads, settings.limits, data_disk)
 

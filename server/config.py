@@ -44,6 +44,7 @@ class Limits(Struct, frozen=True):
     asset_pieces: Annotated[int, "Pieces of assets that are received at once, with 4 MiB each"] = 16
     asset_pieces_per_user: Annotated[int, "The same for one client"] = 4
     asset_reserve: Annotated[int, "Free space on the data disk that assets leave for commits"] = GIB
+    asset_bucket_seconds: Annotated[float, "Time that the bucket of assets may be silent; it is tried twice"] = 10.0
     imports: Annotated[int, "Unfinished imports of a user"] = 16
     running_imports: Annotated[int, "Databases that are converted at once, and as many CSV files"] = 2
     exports: Annotated[int, "Open exports, each with a process and a copy"] = 32

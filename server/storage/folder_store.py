@@ -19,13 +19,14 @@ UNFINISHED = ".unfinished"
 UNFINISHED_SECONDS = 86_400.0
 
 
-def open_store(address: str) -> ObjectStore:
-    """Open a store by its address (see `object_store.parse_address`). Raises ObjectStoreError."""
+def open_store(address: str, timeout: float | None = None) -> ObjectStore:
+    """Open a store by its address (see `object_store.parse_address`). `timeout`: see `S3Store`. Raises
+    ObjectStoreError."""
     location = parse_address(address)
     if location.bucket:
         from .s3_store import S3Store  # importing boto3 takes half a second
 
-        return S3Store(location)
+        return S3Store(location, timeout)
     return FolderStore(Path(address.removeprefix("file://")))
 
 

@@ -37,6 +37,7 @@ CONNECT_SECONDS = 10
 READ_SECONDS = 30
 INTERRUPTED_ERRORS = (IncompleteReadError, ResponseStreamingError, ReadTimeoutError, HTTPClientError)
 NOT_FOUND_CODES = {"NoSuchKey", "404", "NotFound"}
+UNREACHABLE_ADVICE = "check the endpoint, the name of the bucket and the network"
 #: Advice by S3 error code.
 ADVICE = {
     "NoSuchBucket": "create the bucket, or correct its name",
@@ -57,20 +58,27 @@ ADVICE = {
 
 
 class S3Store:
-    """Thread-safe."""
+    """Thread-safe. Pass a `timeout` in seconds if clients wait for the results.
 
-    def __init__(self, location: StoreAddress) -> None:
+    A request is then tried only twice. If the bucket has answered nothing for that long, all requests fail at once for
+    a while, so that those in a queue do not each wait in turn.
+    """
+
+    def __init__(self, location: StoreAddress, timeout: float | None = None) -> None:
         self.address = location.address
         #: Names per LIST response.
         self.page = 1000
         self._bucket = location.bucket
         self._prefix = location.prefix
+        self._timeout = timeout
+        self._answered_at = 0.0
+        self._paused_until = 0.0
         config = Config(
             request_checksum_calculation="when_required",
             response_checksum_validation="when_required",
-            retries={"mode": "standard", "total_max_attempts": ATTEMPTS},
-            connect_timeout=CONNECT_SECONDS,
-            read_timeout=READ_SECONDS,
+            retries={"mode": "standard", "total_max_attempts": ATTEMPTS if timeout is None else 2},
+            connect_timeout=timeout or CONNECT_SECONDS,
+            read_timeout=timeout or READ_SECONDS,
             max_pool_connections=2 * CONCURRENCY,
             s3={"addressing_style": "path" if location.path_style else "auto"},
         )
@@ -100,7 +108,8 @@ class S3Store:
                     raise
                 return b""
             except INTERRUPTED_ERRORS as problem:
-                if attempt == BODY_ATTEMPTS or isinstance(problem, ConnectTimeoutError):
+                is_overdue = self._timeout is not None and isinstance(problem, ReadTimeoutError)
+                if attempt == BODY_ATTEMPTS or is_overdue or isinstance(problem, ConnectTimeoutError):
                     raise
                 time.sleep(PAUSE * attempt)
         raise AssertionError("the last attempt returns or raises")
@@ -133,9 +142,13 @@ class S3Store:
 
     def _request(self, send: Callable[[], T], name: str) -> T:
         """Send a request. Raises ObjectNotFound, or ObjectStoreError with advice."""
+        started = time.monotonic()
+        if started < self._paused_until:
+            raise ObjectStoreError(self.address, "does not answer", UNREACHABLE_ADVICE)
         try:
-            return send()
+            result = send()
         except ClientError as problem:
+            self._answered_at = time.monotonic()
             code = str(problem.response.get("Error", {}).get("Code", ""))
             if code in NOT_FOUND_CODES:
                 raise ObjectNotFound(name) from None
@@ -145,5 +158,9 @@ class S3Store:
             advice = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, or give the machine a role"
             raise ObjectStoreError(self.address, "there are no credentials", advice) from problem
         except BotoCoreError as problem:
-            advice = "check the endpoint, the name of the bucket and the network"
-            raise ObjectStoreError(self.address, str(problem), advice) from problem
+            now = time.monotonic()
+            if self._timeout is not None and now - max(started, self._answered_at) >= self._timeout:
+                self._paused_until = now + self._timeout / 2
+            raise ObjectStoreError(self.address, str(problem), UNREACHABLE_ADVICE) from problem
+        self._answered_at = time.monotonic()
+        return result
