@@ -1,4 +1,4 @@
-"""Uploading and serving assets."""
+"""Uploading and serving assets, from a folder and from a bucket."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.asset_stores import STORES, StoreUnderTest
 from tests.support.project_assets import LAYERS, PIECE, AssetFiles, ProjectAssets
 from tests.support.server_thread import ServerThread
 from tests.support.tenants import Caller, login
@@ -18,9 +19,15 @@ CLOUD = random.Random(1).randbytes(2 * PIECE + 1000)
 FOLDER = {"scene.gltf": b"{}", "tiles/0 #?%.bin": CLOUD, "tiles/empty": b"", "😀.png": b"smile", "Ａ.png": b"wide"}
 
 
+@pytest.fixture(scope="module", params=STORES)
+def store(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[StoreUnderTest]:
+    with request.param(tmp_path_factory.mktemp("store")) as created:
+        yield created
+
+
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
-    with ServerThread(tmp_path_factory.mktemp("assets"), authenticate=login) as running:
+def server(tmp_path_factory: pytest.TempPathFactory, store: StoreUnderTest) -> Iterator[ServerThread]:
+    with ServerThread(tmp_path_factory.mktemp("assets"), authenticate=login, assets=store.address) as running:
         yield running
 
 
@@ -83,7 +90,7 @@ def test_hostile_paths_are_rejected(assets: ProjectAssets, path: str) -> None:  
     assert assets.get(asset).status_code == 404
 
 
-def test_forged_manifests_and_pieces_are_rejected(assets: ProjectAssets) -> None:  # J15
+def test_forged_manifests_and_pieces_are_rejected(assets: ProjectAssets, store: StoreUnderTest) -> None:  # J15
     asset = AssetFiles({"a": b"right"})
     forged = AssetFiles({"a": b"wrong"})
     forged.id = asset.id
@@ -91,10 +98,12 @@ def test_forged_manifests_and_pieces_are_rejected(assets: ProjectAssets) -> None
     assert assets.put_piece(asset, 0).status_code == 404
     assert assets.put_manifest(forged).status_code == 422
     assert assets.put_manifest(AssetFiles({"a": b"", "a!": b"", "a/b": b""})).status_code == 422
+    assert [name for name in store.names() if assets.project in name] == []
     assert assets.missing(asset) == [0]
     for number, content in ((0, b"wrong"), (0, b"right!"), (1, b"right")):
         assert assets.put_piece(asset, number, content).status_code == 422
     assert assets.missing(asset) == [0]
+    assert store.names(f"assets/{assets.project}/") == [f"assets/{assets.project}/{asset.id}/manifest"]
 
 
 def test_html_and_svg_are_harmless(assets: ProjectAssets) -> None:  # J22
@@ -113,6 +122,9 @@ def test_an_id_grants_nothing_in_another_project(server: ServerThread, assets: P
     own = other.add({"own.txt": b"own"})
     other.set_layer("l", asset.ref)
 
+    unknown = AssetFiles({"unknown.txt": b"secret"})
+    for request in (other.get, other.remove, lambda each: other.put_piece(each, 0)):
+        assert request(asset).text.replace(asset.id, unknown.id) == request(unknown).text
     assert other.get(asset).status_code == 404
     assert server.http.get(other.url(own).replace(own.id, asset.id) + "secret.txt").status_code == 403
     assert server.http.get(f"/v1/assets/{assets.project}/-/{asset.id}/secret.txt").status_code == 403

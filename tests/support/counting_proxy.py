@@ -19,6 +19,7 @@ class CountingProxy:
         self.rate: float | None = None
         self._busy_until = 0.0
         self._is_cut = False
+        self._held: bytes | None = None
         self._target = port
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever)
@@ -49,6 +50,15 @@ class CountingProxy:
         finally:
             self._is_cut = False
 
+    @contextmanager
+    def hold(self, marker: bytes) -> Iterator[None]:
+        """Delay requests that contain `marker` until the end of the `with`."""
+        self._held = marker
+        try:
+            yield
+        finally:
+            self._held = None
+
     async def _forward(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with closing(writer), suppress(asyncio.CancelledError, ConnectionError):  # by `_end`; the server is down
             if self._is_cut:
@@ -63,6 +73,8 @@ class CountingProxy:
         try:
             while data := await source.read(65536):
                 self.received += len(data) if counted else 0
+                while not counted and (marker := self._held) is not None and marker in data:
+                    await asyncio.sleep(0.05)
                 if counted and self.rate is not None:
                     self._busy_until = max(self._busy_until, self._loop.time()) + len(data) / self.rate
                     await asyncio.sleep(self._busy_until - self._loop.time())
