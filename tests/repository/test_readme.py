@@ -122,7 +122,7 @@ def test_the_commands_of_the_readme_work(server: RunningServer) -> None:
 
 
 def test_the_documented_nginx_proxies_files_and_websockets(server: RunningServer, tmp_path: Path) -> None:
-    (location,) = fences("nginx")
+    (location,) = [block for block in fences("nginx") if block.startswith("location / ")]
     large = create_database(tmp_path / "large.db", "CREATE TABLE t(a); INSERT INTO t VALUES (zeroblob(2000000))")
     load = [sys.executable, "-m", "sharelite", "import", str(large), "--url"]
     with documented_proxy(location, server.url, tmp_path / "nginx") as proxy:

@@ -67,10 +67,13 @@ def plain_proxy(upstream: str, folder: Path) -> AbstractContextManager[str]:
 
 
 def documented_proxy(location: str, upstream: str, folder: Path) -> AbstractContextManager[str]:
-    """A proxy with a `location` block from the documentation, which names a server at port 8080."""
+    """A proxy with a `location` block from the documentation, which names a server at port 8080. Lines before
+    that block belong to the `http` block."""
     braced = location.replace("{", "{{").replace("}", "}}").replace("http://127.0.0.1:8080", "{upstream}")
-    assert LOCATION in PLAIN and "{upstream}" in braced
-    return _running(PLAIN.replace(LOCATION, braced), upstream, folder)
+    shared, keyword, block = braced.replace("/var/cache/nginx", "{folder}").partition("location ")
+    assert LOCATION in PLAIN and "{upstream}" in block
+    text = PLAIN.replace(LOCATION, keyword + block).replace("  server {{", shared + "  server {{")
+    return _running(text, upstream, folder)
 
 
 @contextmanager

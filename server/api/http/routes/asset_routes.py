@@ -129,7 +129,10 @@ async def get_asset_file(call: ProjectCall) -> Annotated[Response, BINARY]:
     file = await assets.file(scope["path_params"]["asset"], path)
     size = file.span.size
     tag = f"{file.pin.id}-{file.span.start}-{size}"
-    answer = evaluate(scope["method"], range_headers(scope["headers"]), tag, size)
+    conditions = range_headers(scope["headers"])
+    if not size:  # a cache of slices always requests a range, and would pass on the status 416
+        conditions = conditions._replace(range=None)
+    answer = evaluate(scope["method"], conditions, tag, size)
     if answer.status in (412, 416):
         return range_error(answer, size, tag)
     assert isinstance(call.project, SignedAccess)
