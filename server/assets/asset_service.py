@@ -12,7 +12,7 @@ import shutil
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator
-from concurrent.futures import Executor
+from concurrent.futures import Executor, Future
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Generic, NamedTuple, ParamSpec, TypeVar
@@ -26,6 +26,7 @@ from ..catalog.quotas.workspace_quotas import asset_usage_operation
 from ..common.errors import Conflict, Damaged, NotFound, RateLimited, ShareliteError, TooLarge, Unavailable
 from ..config import KIB, MIB, Limits
 from ..processes.budget import SharedSlots, SharedThreads, SizedCache, part_of
+from ..project.project_interfaces import CheckAccess
 from ..storage.assets.asset_manifest import PIECE_BYTES, AssetManifest, parse_manifest
 from ..storage.assets.asset_store import (
     AssetStore,
@@ -49,6 +50,14 @@ CACHED_ENTRIES = 20_000
 MANIFEST_CACHE_BYTES = 48 * MIB
 #: Larger manifests are decoded one at a time for each workspace, because that holds the interpreter lock.
 LARGE_MANIFEST_BYTES = 256 * KIB
+#: Listings of pins at once, for the members and for the guests of a workspace. In a folder, each one reads the names of
+#: all pins of a project, and anyone can cause one by asking a public project for an unknown id.
+LISTINGS = 4
+LISTING_WAIT_SECONDS = 30.0
+#: Searches at once for the rows through which roles see assets. The members and the guests of a project get one each.
+SEARCHES = 4
+#: The part of each limit and quota that guests can fill. A manifest alone counts, and a full workspace cannot commit.
+GUEST_SHARE = 0.9
 #: The user of the catalog's commits.
 USER = "sharelite"
 
@@ -65,6 +74,16 @@ class TooManyAssets(ShareliteError):
 
     def __init__(self, limit: int) -> None:
         self.message = f"a project can have {limit:,} assets; add folders instead of single files, or prune old ones"
+
+
+class NoRoomForGuests(Unavailable):
+    """It has no totals, which would reveal the sizes of hidden assets and of other projects."""
+
+    code = "over_quota"
+
+    def __init__(self, size: int) -> None:
+        super().__init__(f"the quota for uploads with a link or a role has no room for {size:,} more bytes", 10.0)
+        self.message = f"{self.why}; ask an owner to free space"
 
 
 class AssetState(NamedTuple):
@@ -115,6 +134,10 @@ class AssetService:
         self._totals = _Recent[Counter[str]]()
         self._manifests = SizedCache[AssetManifest](MANIFEST_CACHE_BYTES)
         self._large_manifests = SharedSlots(2, 1)
+        self._listings = SharedSlots(ASSET_THREADS, LISTINGS)
+        self.searches = SharedSlots(SEARCHES, 1, limits.workspace_share)
+        #: By the node that has another store.
+        self._paused_until: dict[str, float] = {}
         self._receiving = Counter[str]()
         self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         #: Called on the leader with the id of a project whose pins have changed, or whose upload was confirmed.
@@ -133,8 +156,12 @@ class AssetService:
 
     async def run(self, workspace: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Call a function that uses the store, on the threads of a workspace."""
+        return await self._result(self._threads.of(workspace).submit(function, *args, **kwargs))
+
+    @staticmethod
+    async def _result(job: Future[T]) -> T:
         try:
-            return await asyncio.wrap_future(self._threads.of(workspace).submit(function, *args, **kwargs))
+            return await asyncio.wrap_future(job)
         except ObjectStoreError as problem:
             logger.warning("cannot use the store of assets: %s", problem)  # tenants must not learn its address
             raise Unavailable("the server's storage for files is full or cannot be reached", 5.0) from None
@@ -150,19 +177,20 @@ class AssetService:
         before `lock`."""
         return self._locks.setdefault(f"{project} pruning", asyncio.Lock())
 
-    async def all_pins(self, project: ProjectRecord, id: str = "") -> list[Pin]:
+    async def all_pins(self, project: ProjectRecord, id: str = "", is_guest: bool = False) -> list[Pin]:
         """The pins of a project, or those for one id, as they are stored now."""
         if self._store is None:
             return []
         found = self._store.pins(workspace_key(project.workspace), project.id, id)
-        return await self.run(project.workspace, lambda: list(found))
+        async with self._listings.hold(f"{project.workspace} {is_guest}", LISTING_WAIT_SECONDS, "looking up assets"):
+            return await self.run(project.workspace, lambda: list(found))
 
-    async def find_pin(self, project: ProjectRecord, id: str) -> Pin | None:
+    async def find_pin(self, project: ProjectRecord, id: str, is_guest: bool = False) -> Pin | None:
         """None if the project has no such asset."""
         key = f"{project.id}/{id}"
         if (pin := self._pins.get(key)) is not None:
             return pin
-        pin = best_pins(await self.all_pins(project, id)).get(id)
+        pin = best_pins(await self.all_pins(project, id, is_guest)).get(id)
         return self._pins.put(key, pin) if pin is not None and pin.size else pin
 
     async def unpin(self, workspace: str, pins: Collection[Pin]) -> None:
@@ -208,24 +236,38 @@ class AssetService:
 
     # Uploads
 
-    async def begin_upload(self, project: ProjectRecord, id: str, encoded: bytes) -> list[int]:
+    def pause_uploads(self, node: str, seconds: float) -> None:
+        """Call this when another node has a different store, and with 0 seconds when it has the same one."""
+        self._paused_until[node] = time.monotonic() + seconds
+
+    def _require_shared_store(self) -> None:
+        if self._store is None:
+            raise NoAssetStore
+        if any(time.monotonic() < until for until in self._paused_until.values()):
+            raise Unavailable("the nodes of this cluster store files in different places; check their --assets", 30.0)
+
+    async def begin_upload(
+        self, project: ProjectRecord, id: str, encoded: bytes, is_guest: bool, check: CheckAccess
+    ) -> list[int]:
         """Add an asset by its manifest, or resume or repair it. Returns the numbers of the missing pieces. Leader only.
 
+        `is_guest`: the caller has a link, or a role of the contract. `check` runs after the wait for other uploads.
         Raises AssetInvalid, TooLarge, TooManyAssets, OverQuota, RateLimited, NoAssetStore.
         """
+        self._require_shared_store()
         store = self.store
         workspace = project.workspace
         manifest = await self._decode(workspace, len(encoded), lambda: parse_manifest(id, encoded))
         if manifest.size > self._limits.asset:
             raise TooLarge("the asset", manifest.size, self._limits.asset)
         async with self.lock(workspace):
-            self._catalog.projects.get(project.id)  # the pins of a deleted project are removed only once
+            check()  # also that the project exists: the pins of a deleted one are removed only once
             earlier = best_pins(await self.all_pins(project, id)).get(id)
             home = project.id if earlier is None else earlier.home
             pin = Pin(workspace_key(workspace), project.id, id, home, manifest.stored_size)
             stored = await self.run(workspace, store.read_manifest, pin)
             is_new = earlier is None or not earlier.size
-            totals = await self._require_room(project, pin, is_counted=earlier is not None) if is_new else None
+            totals = await self._require_room(project, pin, earlier is not None, is_guest) if is_new else None
             await self.run(workspace, store.put_pin, pin)  # also an old one, because `prune` keeps recent pins
             self._pins.discard(f"{project.id}/{id}")
             if totals is not None:
@@ -243,7 +285,7 @@ class AssetService:
         self._report_change(project.id)
         return missing
 
-    async def _require_room(self, project: ProjectRecord, pin: Pin, is_counted: bool) -> Counter[str]:
+    async def _require_room(self, project: ProjectRecord, pin: Pin, is_counted: bool, is_guest: bool) -> Counter[str]:
         """Returns the totals of the project, for the caller to update."""
         limits = self._limits
         self._catalog.quotas.count_change(project.workspace)
@@ -251,6 +293,15 @@ class AssetService:
         if totals is None:
             pins = best_pins(await self.all_pins(project))
             totals = self._totals.put(project.id, Counter(assets=len(pins), bytes=pinned_bytes(pins.values())))
+        if is_guest:
+            quotas = self._catalog.quotas
+            needs = (
+                (totals["assets"] + (not is_counted), limits.assets),
+                (totals["bytes"] + pin.size, limits.project_assets),
+                (quotas.used_bytes(project.workspace) + pin.size, quotas.of(project.workspace).bytes),
+            )
+            if any(limit is not None and need > limit * GUEST_SHARE for need, limit in needs):
+                raise NoRoomForGuests(pin.size)
         if not is_counted and totals["assets"] >= limits.assets:
             raise TooManyAssets(limits.assets)
         if totals["bytes"] + pin.size > limits.project_assets:
@@ -283,6 +334,7 @@ class AssetService:
 
     async def find_upload(self, project: ProjectRecord, id: str) -> tuple[Pin, AssetManifest]:
         """The asset that pieces can be added to. Raises NotFound until the project has received its manifest."""
+        self._require_shared_store()
         pin = await self.find_pin(project, id)
         manifest = None if pin is None or not pin.size else await self.manifest(project.workspace, pin)
         if pin is None or manifest is None:
@@ -338,8 +390,9 @@ class AssetService:
 
     async def read(self, workspace: str, pin: Pin, start: int, length: int) -> bytes:
         """See `AssetStore.read`. Raises NotFound if the piece is missing, and Damaged."""
+        threads = self._threads.of(workspace, is_guest=True)  # anyone can have a URL; some threads stay for uploads
         try:
-            return await self.run(workspace, self.store.read, pin, start, length)
+            return await self._result(threads.submit(self.store.read, pin, start, length))
         except (ObjectNotFound, Damaged) as problem:
             self._ready.discard(pin.folder)
             if isinstance(problem, Damaged):

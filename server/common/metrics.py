@@ -54,6 +54,11 @@ class Metrics:
             buckets=LATENCY_BUCKETS,
             registry=registry,
         )
+        asset_bytes = Counter(
+            "sharelite_asset_bytes", "Bytes of assets: received or sent", ("direction",), registry=registry
+        )
+        self.asset_bytes_received = asset_bytes.labels("received")
+        self.asset_bytes_sent = asset_bytes.labels("sent")
         self._gauges: dict[str, Gauge] = {}
         self.committed = self.mutations.labels("committed")
         self.no_ops = self.mutations.labels("no_op")

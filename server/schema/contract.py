@@ -15,6 +15,7 @@ from typing import Any
 
 from ..common.errors import RoleNotUsable
 from ..common.model import GrantedRole
+from .asset_properties import find_asset_columns
 from .contract_column import Column
 from .contract_document import ANNOTATIONS, Document
 from .contract_errors import ContractErrors, Schema, join
@@ -96,6 +97,11 @@ class Contract:
         """The properties that are shared texts, by the name of the table with their updates."""
         columns = ((table, column) for table in self.tables.values() for column in table.properties)
         return {updates_table(table.name, each.name): (table, each) for table, each in columns if each.shared_text}
+
+    @cached_property
+    def asset_columns(self) -> Mapping[str, tuple[Column, ...]]:
+        """The columns with a property whose `format` is `asset`, by table."""
+        return find_asset_columns(self.document, self.tables)
 
     @cached_property
     def memory_bytes(self) -> int:

@@ -131,6 +131,11 @@ class Table:
         """Converts and validates the rows."""
         return RowRules(self.name, self.key, self.columns, self.root, self.document)
 
+    def can_look_up(self, column: Column) -> bool:
+        """Whether the key or an index finds the rows with a given text in this column."""
+        leading = {self.key[0], *(index.columns[0] for index in self.indexes)}
+        return column.form != "json" and column.name in leading
+
     def read_value(self, name: str, cell: Value) -> Value:
         """Return the value that readers see for a stored cell: NULL becomes the column's default.
 

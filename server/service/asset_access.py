@@ -8,17 +8,22 @@ import logging
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Literal, NamedTuple
+from urllib.parse import quote
 
+import msgspec
 from msgspec import Struct
 
 from ..assets.asset_service import AssetState
+from ..assets.visible_assets import AssetSearch, find_visible_assets
 from ..catalog.catalog_records import ProjectRecord
-from ..common.errors import BadRequest, NotFound, Unauthenticated
-from ..storage.assets.asset_manifest import ASSET_ID, AssetInvalid, FileSpan
+from ..common.errors import BadRequest, Forbidden, NotFound, Rejected, Unauthenticated, Unavailable
+from ..processes.request_threads import offload
+from ..storage.assets.asset_manifest import ASSET_ID, REFERENCE, AssetInvalid, FileSpan, check_paths
 from ..storage.assets.asset_store import Pin, best_pins
 from ..storage.snapshots.signed_urls import SignatureInvalid
+from ..transfer.scope_copy import ContractOutdated
 from .download_access import SignedAccess
-from .permissions import ProjectAction
+from .permissions import ProjectAction, ProjectRights
 from .project_access import ProjectAccess
 from .services import Services
 
@@ -27,6 +32,14 @@ logger = logging.getLogger(__name__)
 UNSIGNED = "-"
 #: Assets of one request whose state is read at the same time.
 CONCURRENT_STATES = 8
+#: For the search for visible rows that refer to some assets, and for the wait before it.
+SEARCH_SECONDS = 5.0
+SEARCH_WAIT_SECONDS = 30.0
+
+
+class CannotWriteAssets(Forbidden):
+    def __init__(self, role: str) -> None:
+        self.message = f'uploads need the right to write a property with "format": "asset"; the role {role} has none'
 
 
 class AssetInfo(Struct, kw_only=True, omit_defaults=True):
@@ -71,55 +84,104 @@ class AssetAccess:
 
     async def begin_upload(self, id: str, manifest: bytes) -> list[int]:
         """See `AssetService.begin_upload`."""
-        self._access.require(ProjectAction.ADD_ASSETS)
-        return await self._assets.begin_upload(self._access.record, _valid_id(id), manifest)
+        access = self._access
+        rights = await self._require_upload()
+        is_guest = access.is_guest or not rights.role.is_built_in
+        check = access.checker(ProjectAction.ADD_ASSETS)
+        return await self._assets.begin_upload(access.record, _valid_id(id), manifest, is_guest, check)
+
+    async def _require_upload(self) -> ProjectRights:
+        """`require` lets every role pass that writes anything (SPEC J24)."""
+        access = self._access
+        rights = access.require(ProjectAction.ADD_ASSETS)
+        if not rights.role.is_built_in:
+            async with access.hold(ProjectAction.ADD_ASSETS) as project:
+                if not access.scope(project, ProjectAction.ADD_ASSETS).can_write_assets:
+                    raise CannotWriteAssets(rights.role.name)
+        return rights
 
     async def put_piece(self, id: str, number: int, client: str, read: Callable[[], Awaitable[bytes]]) -> None:
         """Store a piece, which is only `read` if there is room. `client`: whose limit it counts towards. Raises
         NotFound before the manifest, AssetInvalid, RateLimited."""
         access = self._access
-        access.require(ProjectAction.ADD_ASSETS)
+        await self._require_upload()
         with self._assets.receiving(self._workspace, client, access.is_guest):
             pin, manifest = await self._assets.find_upload(access.record, _valid_id(id))
             if not 0 <= number < len(manifest.pieces):
                 raise AssetInvalid(f"there is no piece {number}: the asset has {len(manifest.pieces)}, counted from 0")
             content = await read()
-            access.require(ProjectAction.ADD_ASSETS)
+            await self._require_upload()
             await self._assets.put_piece(self._workspace, pin, manifest, number, content)
+            access.services.metrics.asset_bytes_received.inc(len(content))
 
     async def page(self, after: str, limit: int) -> AssetPage:
         """The assets of the project in the order of their ids."""
-        self._access.require(ProjectAction.LIST_ASSETS)
-        pins = [pin for id, pin in best_pins(await self._assets.all_pins(self._access.record)).items() if id > after]
-        infos = await self._describe_all([pin.id for pin in pins[:limit]], {pin.id: pin for pin in pins[:limit]})
-        self._access.require(ProjectAction.LIST_ASSETS)
-        return AssetPage(infos, pins[limit - 1].id if len(pins) > limit else None)
+        access = self._access
+        access.require(ProjectAction.LIST_ASSETS)
+        stored = best_pins(await self._assets.all_pins(access.record, is_guest=access.is_guest))
+        pins = [pin for id, pin in stored.items() if id > after]
+        found = await self._states([pin.id for pin in pins[:limit]], stored)
+        access.require(ProjectAction.LIST_ASSETS)
+        return AssetPage([self._describe(*each) for each in found], pins[limit - 1].id if len(pins) > limit else None)
 
     async def find_all(self, ids: Sequence[str]) -> list[AssetInfo]:
-        """Those of the assets that the project has."""
-        self._access.require(ProjectAction.VIEW_ASSETS)
-        return await self._describe_all([_valid_id(id) for id in dict.fromkeys(ids)], {})
+        """Those of the assets that the project has, and that the caller's role can see. Raises Unavailable, and
+        Rejected if finding them in the rows takes too long."""
+        access = self._access
+        rights = access.require(ProjectAction.VIEW_ASSETS)
+        ids = [_valid_id(id) for id in dict.fromkeys(ids)]
+        # The rows come first, so that the store is asked about neither hidden nor unknown ids.
+        found = await self._states(ids if rights.reads_everything else await self._visible(ids), {})
+        if access.require(ProjectAction.VIEW_ASSETS) != rights:  # the URLs are signed for the grant of this moment
+            raise Unavailable("your role has just changed", 0.1)
+        return [self._describe(*each) for each in found]
 
-    async def get(self, id: str) -> AssetInfo:
-        """An asset with its files. Raises NotFound."""
+    async def _visible(self, ids: list[str]) -> list[str]:
+        access = self._access
+        slots = self._assets.searches.of(self._workspace, access.is_guest)
+        seconds = min(SEARCH_SECONDS, access.services.limits.sql_read_seconds)
+        async with (
+            slots.hold(f"{access.id} {access.is_guest}", SEARCH_WAIT_SECONDS, "looking for assets in rows"),
+            access.hold(ProjectAction.VIEW_ASSETS) as project,
+        ):
+            search = AssetSearch.of(access.scope(project, ProjectAction.VIEW_ASSETS))
+            if not search.columns:
+                return []
+            try:
+                visible = await project.readers.query_in_process(find_visible_assets, search, ids, seconds=seconds)
+            except Rejected as problem:
+                advice = "the contract needs an index on the properties that refer to assets"
+                raise Rejected("over_budget", f"finding the assets of your role takes too long; {advice}") from problem
+        if visible is None:
+            raise ContractOutdated
+        return visible
+
+    async def get(self, id: str, charge: Callable[[int], None]) -> AssetInfo:
+        """An asset with its files. `charge` gets their number before they are listed. Raises NotFound, and as
+        `find_all`."""
         found = await self.find_all([id])
-        pin = await self._assets.find_pin(self._access.record, id) if found else None
+        pin = await self._find_pin(id) if found else None
         if pin is None:
             raise NotFound("asset", id)
-        manifest = await self._assets.manifest(self._workspace, pin) if found[0].file_count else None
-        found[0].files = [] if manifest is None else [(path, span.size) for path, span in manifest.files()]
-        return found[0]
+        (info,) = found
+        charge(info.file_count)
+        info.files = []
+        if info.file_count and (manifest := await self._assets.manifest(self._workspace, pin)) is not None:
+            await offload(info.files.extend, ((path, span.size) for path, span in manifest.files()))
+        return info
 
-    async def _describe_all(self, ids: list[str], known: dict[str, Pin]) -> list[AssetInfo]:
+    async def _find_pin(self, id: str) -> Pin | None:
+        return await self._assets.find_pin(self._access.record, id, self._access.is_guest)
+
+    async def _states(self, ids: list[str], known: dict[str, Pin]) -> list[tuple[Pin, AssetState]]:
         async def look_up(id: str) -> tuple[Pin, AssetState] | None:
-            pin = known.get(id) or await self._assets.find_pin(self._access.record, id)
+            pin = known.get(id) or await self._find_pin(id)
             return None if pin is None else (pin, await self._assets.state(self._workspace, pin))
 
         found = []
         for start in range(0, len(ids), CONCURRENT_STATES):
             found += await asyncio.gather(*map(look_up, ids[start : start + CONCURRENT_STATES]))
-        self._access.require(ProjectAction.VIEW_ASSETS)  # the URLs are signed for the grant of this moment
-        return [self._describe(*each) for each in found if each is not None]
+        return [each for each in found if each is not None]
 
     def _describe(self, pin: Pin, state: AssetState) -> AssetInfo:
         info = AssetInfo(
@@ -151,6 +213,22 @@ class AssetAccess:
             expires = seconds * 1000
         return f"{self._root}/v1/assets/{access.id}/{signature}/{id}/", expires
 
+    def thumbnail(self) -> str | None:
+        """The URL of the file that `meta.thumbnail` refers to, for callers who get `meta` (SPEC J32). The store is not
+        asked, so the file may be missing."""
+        access = self._access
+        if access.grant is None or not access.sees_everything or "asset:" not in access.record.meta:
+            return None
+        reference = msgspec.json.decode(access.record.meta).get("thumbnail")
+        asset, _, path = reference.partition("/") if isinstance(reference, str) else ("", "", "")
+        if (match := REFERENCE.fullmatch(asset)) is None:
+            return None
+        try:
+            check_paths([path])  # a browser would resolve `..` to another route
+        except AssetInvalid:
+            return None
+        return self.sign(match[1])[0] + quote(path)
+
     async def remove(self, id: str) -> None:
         """Remove an asset from all versions of this project. Raises NotFound."""
         access = self._access
@@ -164,7 +242,7 @@ class AssetAccess:
     async def file(self, id: str, path: str) -> AssetFile:
         """Raises NotFound."""
         self._access.require(ProjectAction.READ_ASSET)
-        pin = await self._assets.find_pin(self._access.record, _valid_id(id))
+        pin = await self._find_pin(_valid_id(id))
         manifest = None if pin is None else await self._assets.manifest(self._workspace, pin)
         if pin is None or manifest is None:
             raise NotFound("asset", id)
@@ -174,7 +252,9 @@ class AssetAccess:
 
     async def read(self, file: AssetFile, start: int, length: int) -> bytes:
         """At least one of these bytes of a file. Raises as `AssetService.read`."""
-        return await self._assets.read(self._workspace, file.pin, file.span.start + start, length)
+        content = await self._assets.read(self._workspace, file.pin, file.span.start + start, length)
+        self._access.services.metrics.asset_bytes_sent.inc(len(content))
+        return content
 
 
 async def verify_asset_url(services: Services, project: str, id: str, signature: str) -> SignedAccess:

@@ -31,18 +31,18 @@ class ProjectAction(Enum):
     VIEW = "any", "get its title; stop being a member"
     LOAD = "any", "get the contract and the rows of one's scope"
     LISTEN = "any", "receive the commits of one's scope, and presence"
+    VIEW_ASSETS = "any", "get the states and URLs of assets; with a role that hides something, those of one's scope"
     LIST_TABLES = "reader", "get its tables, and the contracts of earlier versions"
     QUERY = "reader", "read rows with SQL, and search"
     FOLLOW = "reader", "read whole commits"
     DOWNLOAD = "reader", "get the database, exports, and the URLs of snapshots"
     READ_SNAPSHOT = "reader", "read the file of a snapshot; its signed URL is sufficient"
-    VIEW_ASSETS = "reader", "get the states and URLs of assets"
     READ_ASSET = "reader", "read the files of an asset; its signed URL is sufficient"
     READ_HISTORY = "reader", "list commits, named versions and differences"
     COPY = "reader", "fork it, or merge it into another project"
     MUTATE = "editor", "send mutations; a role of the contract may within its rules"
     WRITE = "editor", "write rows with SQL, and import CSV"
-    ADD_ASSETS = "editor", "upload assets"
+    ADD_ASSETS = "editor", "upload assets; a role of the contract may if it can write a property for them"
     LIST_ASSETS = "editor", "list all assets"
     NAME_VERSIONS = "editor", "name versions, and change or remove the names"
     ROLL_BACK = "editor", "restore the rows of a version"
@@ -108,7 +108,7 @@ class ProjectRights(NamedTuple):
 
     def require(self, action: ProjectAction) -> None:
         """Raises Forbidden."""
-        if action is ProjectAction.MUTATE and self.writes:
+        if action in (ProjectAction.MUTATE, ProjectAction.ADD_ASSETS) and self.writes:
             return
         if not self.reads_everything and action.role == "reader":
             raise PartlyHidden(self.role.name)

@@ -67,7 +67,7 @@ ADMIN = "admin ann"
 
 
 class Case(NamedTuple):
-    """A valid request, and the answer to each of `CALLERS`: `ok`, `--` (a list without the project) or a status.
+    """A valid request, and the answer to each of `CALLERS`: `ok`, `--` (a list without the item) or a status.
 
     `action` is a method and a path, or a websocket, a type of message and optionally a project. `{name}`
     stands for that member of `Scene`.
@@ -178,8 +178,8 @@ TABLE = [
     Case("401  401  401  404  404  403  403  403  ok   ok   403  ok   403  ok   ok", f"PUT {P}/assets/{{asset}}/0",
          ASSET.pieces[0]),
     Case("401  401  401  404  404  403  403  403  ok   ok   403  ok   403  ok   ok", f"GET {P}/assets"),
-    Case("401  401  ok   404  404  ok   ok   403  ok   ok   ok   ok   ok   ok   ok", f"GET {P}/assets?ids={{asset}}"),
-    Case("401  401  ok   404  404  ok   ok   403  ok   ok   ok   ok   ok   ok   ok", f"GET {P}/assets/{{asset}}"),
+    Case("401  401  ok   404  404  ok   ok   --   ok   ok   ok   ok   ok   ok   ok", f"GET {P}/assets?ids={{asset}}"),
+    Case("401  401  ok   404  404  ok   ok   404  ok   ok   ok   ok   ok   ok   ok", f"GET {P}/assets/{{asset}}"),
     Case("401  401  401  404  404  403  403  403  403  ok   403  ok   403  403  ok", f"DELETE {P}/assets/{{asset}}"),
     Case("403  403  ok   403  403  403  403  403  403  403  403  403  403  403  403",
          "GET /v1/assets/{project}/-/{asset}/plan.txt"),
@@ -378,6 +378,8 @@ def send_request(scene: Scene, token: str | None, method: str, path: str, body: 
     if method == "POST" and path.endswith(("/projects", "/transactions", "/imports", "/links")):
         scene.cleanup.callback(scene.site.send, token, "DELETE", location(response))
     if method == "GET" and path.partition("?")[0].endswith("/projects") and scene.project not in response.text:
+        return "--"
+    if "/assets?ids=" in path and ASSET.id not in response.text:
         return "--"
     if (method, path) == ("GET", "/v1/workspaces") and '"default"' not in response.text:
         return "--"

@@ -15,6 +15,7 @@ from sharelite.api.http.routes.route_table import all_routes
 from sharelite.config import Limits
 from tests.support import tenants
 from tests.support.building_site import MARKER, OWNER, SITE, create_site
+from tests.support.project_assets import ProjectAssets
 from tests.support.server_thread import ServerThread
 from tests.support.tenants import Caller
 
@@ -181,7 +182,10 @@ def test_no_route_sends_what_a_role_hides(
     owner.do("POST", f"{site}/versions", {"name": "secret version"})
     snapshot = owner.do("GET", f"{site}/snapshot")
     project = site.removeprefix("projects/")
+    asset = ProjectAssets(server.http, project, OWNER).add({"secret.txt": b"secret"})
+    owner.do("PATCH", site, {"meta": {"thumbnail": asset.ref}})
     values = {"project": project, "workspace": "acme", "file": f"{snapshot['version']}-{snapshot['hash']}.db"}
+    values |= {"asset": asset.id, "signature": "-", "path": "secret.txt"}
     queries = (
         "",
         "version=1",
@@ -190,6 +194,7 @@ def test_no_route_sends_what_a_role_hides(
         "role=inspector",
         "role=editor",
         "only={}",
+        f"ids={asset.id}",
     )
     bodies: list[Any] = [
         {"statements": ["SELECT * FROM element"]},

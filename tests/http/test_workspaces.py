@@ -14,6 +14,7 @@ import pytest
 
 from bench.catalog import filled
 from tests.support.http_project import error
+from tests.support.project_assets import ProjectAssets
 from tests.support.server_thread import NOTES, ServerThread
 from tests.support.tenants import Caller, login
 
@@ -216,6 +217,7 @@ def test_a_tenant_receives_no_byte_of_another_workspace(server: ServerThread, ad
     owner.do("POST", f"projects/{project}/versions", {"name": marker})
     owner.do("POST", f"workspaces/{acme}/imports", {"title": marker, "size": 512})
     link = owner.do("POST", f"projects/{project}/links", {"role": "reader"})["id"]
+    asset = ProjectAssets(server.http, project, owner.token).add({"1": marker.encode(), marker: b""}).id
     eve = Caller(server, "eve:evil:owner")
     hers = eve.create("evil")
     her_link = Caller(server, eve.do("POST", f"projects/{hers}/links", {"role": "editor"})["token"])
@@ -224,7 +226,7 @@ def test_a_tenant_receives_no_byte_of_another_workspace(server: ServerThread, ad
     with server.open(project, marker):
         for path, operations in server.http.get("/openapi.json").json()["paths"].items():
             for target in ({"project": project, "workspace": acme}, {"project": hers, "workspace": "evil"}):
-                filled = path.removeprefix("/v1/").format_map(Parameters(target, link=link))
+                filled = path.removeprefix("/v1/").format_map(Parameters(target, link=link, asset=asset, signature="-"))
                 methods = [each.upper() for each in operations if each == "get" or target["project"] == project]
                 for caller in (eve, her_link, Caller(server, None)):
                     received += [caller.send(method, filled, body if method != "GET" else None) for method in methods]
@@ -232,6 +234,8 @@ def test_a_tenant_receives_no_byte_of_another_workspace(server: ServerThread, ad
             received.append(eve.send("POST", path, {"from": more}))
         with server.open(project, "eve:evil:owner") as socket:
             assert socket.welcome["code"] == "not_found"
+    thumbnail = eve.do("PATCH", f"projects/{hers}", {"meta": {"thumbnail": f"asset:{asset}/1"}})["thumbnail"]
+    received += [server.http.get(url) for url in (thumbnail, thumbnail.replace(hers, project))]
     assert [str(each.url) for each in received if marker in f"{each.text}{each.headers}".lower()] == []
     assert [str(each.url) for each in received if each.status_code >= 500] == []
     assert owner.titles(f"workspaces/{acme}/projects") == [marker], "and nothing was changed"

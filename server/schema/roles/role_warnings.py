@@ -30,6 +30,8 @@ def role_warnings(contract: Contract) -> list[ValidationError]:
             tables.execute(step)
         for name, role in contract.roles.items():
             warnings += [each for term in role.terms for each in _misspelled_values(term)]
+            if not role.outline.reads_everything:
+                warnings += _assets_without_index(contract, role.rules)
             warnings += _RoleReview(contract, name, role.rules, tables).warnings()
     return list(dict.fromkeys(warnings))
 
@@ -130,6 +132,20 @@ def _misspelled_values(term: Term) -> Iterator[ValidationError]:
             yield ValidationError(message, pointer=term.pointer)
     if term.value == "readable":
         yield ValidationError(f"this matches the text 'readable'; did you mean `{READABLE}`?", pointer=term.pointer)
+
+
+def _assets_without_index(contract: Contract, rules: Mapping[str, Rule]) -> Iterator[ValidationError]:
+    """A role that hides something gets an asset only after a search for a row that refers to it."""
+    for name, rule in rules.items():
+        table = contract.tables[name]
+        for column in () if table.singleton else contract.asset_columns.get(name, ()):
+            if column.name not in rule.hidden and not table.can_look_up(column):
+                index = '"x-sql": {"index": true}'
+                is_json = column.form == "json"
+                advice = f"give each file a property or list item with {index}" if is_json else f"add {index}"
+                effect = f"so a role that hides something reads all of {name} to get a file"
+                message = f"no index finds the assets in {column.name}, {effect}; if the table is large, {advice}"
+                yield ValidationError(message, pointer=column.location)
 
 
 def _initial_values(table: Table, rule: Rule) -> Iterator[str]:

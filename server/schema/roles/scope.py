@@ -81,6 +81,16 @@ class Scope:
         """Whether the scope is the whole project."""
         return self.reads_everything and all(table.held.is_everything for table in self.tables.values())
 
+    @property
+    def can_write_assets(self) -> bool:
+        """Whether the role may write a property whose `format` is `asset`."""
+        return any(
+            column.name not in table.hidden and (table.changeable is None or column.name in table.changeable)
+            for name, table in self.tables.items()
+            if table.can_write
+            for column in self.contract.asset_columns.get(name, ())
+        )
+
     @cached_property
     def digest(self) -> str:
         """Equal for scopes that hold the same tables, columns and rows."""

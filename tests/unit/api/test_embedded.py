@@ -45,6 +45,17 @@ def test_an_application_runs_sql(tmp_path: Path) -> None:  # W14
     run(tmp_path, scenario)
 
 
+def test_an_application_gets_the_thumbnails_of_projects(tmp_path: Path) -> None:  # J32
+    async def scenario(app: Sharelite) -> None:
+        api = app.api(Identity("ann", admin=True))
+        project = await api.update_project("Plan A", meta={"thumbnail": f"asset:{'a' * 64}/view 1.png"})
+        (listed,) = (await api.list_projects()).projects
+        for thumbnail in (project.thumbnail, listed.thumbnail):
+            assert str(thumbnail).startswith(f"/v1/assets/{project.id}/") and str(thumbnail).endswith("/view%201.png")
+
+    run(tmp_path, scenario)
+
+
 def test_an_application_can_follow_and_change_a_project(tmp_path: Path) -> None:  # W14
     async def scenario(app: Sharelite) -> None:
         seen = []

@@ -40,7 +40,7 @@ READS: list[Action] = [
     lambda access: DownloadAccess(access).database(None),
     lambda access: DownloadAccess(access).newest(),
     lambda access: AssetAccess(access).find_all([ASSET.id]),
-    lambda access: AssetAccess(access).get(ASSET.id),
+    lambda access: AssetAccess(access).get(ASSET.id, lambda files: None),
 ]
 WRITES: list[Action] = [
     lambda access: AssetAccess(access).begin_upload(ASSET.id, ASSET.manifest),

@@ -34,6 +34,16 @@ def test_conditions_without_an_index_and_blocked_deletes_are_reported() -> None:
     assert not [pointer for pointer in found if "inspector" in str(pointer) or "/element/read" in str(pointer)]
 
 
+def test_assets_without_an_index_are_reported_if_a_role_that_hides_something_sees_them() -> None:  # J24
+    asset = TEXT | {"format": "asset"}
+    indexed = asset | {"x-sql": {"index": True}}
+    note = table({"photo": asset, "plan": indexed, "scans": {"type": "array", "items": asset}, "text": TEXT})
+    photo, scans = warnings({"read": True}, note)
+    assert photo.startswith("/properties/note/items/properties/photo: no index finds the assets in photo")
+    assert "give each file a property or list item" in scans
+    assert warnings({"read": True, "hide": ["photo", "scans"]}, note) == []
+
+
 def test_triggers_that_write_what_the_role_cannot_are_reported() -> None:
     found = warnings(
         UPDATES_TEXT,

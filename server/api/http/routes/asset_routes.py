@@ -94,7 +94,10 @@ async def put_asset_piece(call: ProjectCall, body: BinaryBody) -> None:
 
 @routes.get(PROJECT + "/assets", ProjectAction.VIEW_ASSETS)
 async def list_assets(call: ProjectCall, query: AssetQuery) -> AssetPage:
-    """Get the states and URLs of some assets; unknown ids are left out. Editors can also list all assets."""
+    """Get the states and URLs of some assets; unknown ids are left out. Editors can also list all assets.
+
+    A role that hides something gets only the assets that visible properties of its current rows refer to.
+    """
     if query.ids is None:
         page = await call.assets.page(query.after, query.limit)
         call.server.charge(call.request, call.identity, len(page.assets))
@@ -109,9 +112,8 @@ async def list_assets(call: ProjectCall, query: AssetQuery) -> AssetPage:
 @routes.get(ASSET, ProjectAction.VIEW_ASSETS)
 async def get_asset(call: ProjectCall) -> AssetInfo:
     """Get the state, the URL and the files of an asset."""
-    info = await call.assets.get(call.request.path_params["asset"])
-    call.server.charge(call.request, call.identity, info.file_count / 200)
-    return info
+    id = call.request.path_params["asset"]
+    return await call.assets.get(id, lambda files: call.server.charge(call.request, call.identity, files / 200))
 
 
 @routes.delete(ASSET, ProjectAction.REMOVE_ASSETS)

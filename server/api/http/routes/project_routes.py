@@ -16,6 +16,7 @@ from ....catalog.project_index import PageRequest, ProjectOrder
 from ....common.model import ContractChange
 from ....common.names import DEFAULT_WORKSPACE, MAX_TITLE_CHARACTERS
 from ....schema.contract_inference import empty_contract
+from ....service.asset_access import AssetAccess
 from ....service.catalog_access import ProjectListing
 from ....service.load_access import LoadAccess
 from ....service.permissions import ProjectAction, ServerAction, WorkspaceAction, can_create_projects
@@ -32,8 +33,9 @@ PROJECTS_PER_REQUEST = 20
 routes = RouteList()
 
 
-class ProjectDetails(Struct, frozen=True):
-    """What the catalog has about a project. `created`: milliseconds since 1970. `role`: yours."""
+class ProjectDetails(Struct, frozen=True, kw_only=True):
+    """What the catalog has about a project. `created`: milliseconds since 1970. `role`: yours. `thumbnail`: the URL of
+    the file that `meta.thumbnail` refers to; in the embedded API, without the path at which the server is mounted."""
 
     id: str
     workspace: str
@@ -45,9 +47,10 @@ class ProjectDetails(Struct, frozen=True):
     created: int
     by: str | None
     role: str | None
+    thumbnail: str | UnsetType = UNSET
 
     @staticmethod
-    def of(project: ProjectAccess) -> ProjectDetails:
+    def of(project: ProjectAccess, root: str = "") -> ProjectDetails:
         record = project.record
         grant = project.grant
         return ProjectDetails(
@@ -61,16 +64,18 @@ class ProjectDetails(Struct, frozen=True):
             created=record.created,
             by=record.by if project.is_listed and project.sees_everything else None,
             role=None if grant is None else grant.role.name,
+            thumbnail=AssetAccess(project, root).thumbnail() or UNSET,
         )
 
 
-class ProjectInfo(ProjectDetails, frozen=True):
+class ProjectInfo(ProjectDetails, frozen=True, kw_only=True):
     """A project. `title`: its name if it has no title of its own; `size`: bytes; `created`, `updated`: milliseconds
     since 1970; `connections`, `users`: open websockets and whose they are; `problem`: why the project is unreadable.
     `outdated`: it uses an older version of its contract; `sharelite contract push` shows why. `member`: you are a
     member, and can leave it. `names`: the display names of `by` and `users`, as far as they are known. With a link, or
     because the project is public, you do not get `by`, `users` and `names`. With a role that hides something, you also
-    get no `meta`, `connections`, `version`, `size` and `updated`."""
+    get no `meta`, `thumbnail`, `connections`, `version`, `size` and `updated`. `thumbnail`: if `meta.thumbnail` refers
+    to a file of an asset, its URL, which works for at least a day."""
 
     member: bool
     connections: int
@@ -312,7 +317,7 @@ async def _info(call: RouteCall, project: ProjectAccess) -> ProjectInfo:
     users = call.server.sockets.connected_users(record.id) if sees_everything else []
     named = [(record.by, project.creator_name), *users] if is_listed else []
     info = ProjectInfo(
-        **asdict(ProjectDetails.of(project)),
+        **asdict(ProjectDetails.of(project, call.root)),
         member=project.is_member,
         connections=len(users),
         users=sorted({user for user, _ in users}) if is_listed else [],
