@@ -60,6 +60,7 @@ def start(folder: Path, name: str) -> subprocess.Popen[bytes]:
     command = [
         sys.executable, "-m", "sharelite", "serve", str(folder / name), "--port", str(NODES[name]),
         "--cluster", str(folder / f"{name}.toml"), "--contracts", str(ROOT / "contracts"), "--log", "json",
+        "--assets", str(folder / "assets"),
     ]  # fmt: skip
     with (folder / f"{name}.log").open("ab") as log:
         log.write(f"# {' '.join(command)}\n".encode())

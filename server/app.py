@@ -54,6 +54,7 @@ from .config import LOOPBACK_HOSTS, BackupPolicy, Limits, Settings, SnapshotPoli
 from .project.sql.isolated_validation import validate_in_query_processes
 from .project.sql.queries import QueryProcesses
 from .project.workers import READ_THREADS, REQUEST_THREADS, WRITE_THREADS, Workers
+from .replication.asset_store_check import AssetStoreCheck
 from .replication.cluster_node import ClusterNode
 from .replication.forwarded_requests import ForwardedRequest
 from .replication.joining import resolve_identity
@@ -317,6 +318,8 @@ class Sharelite(Starlette):
         exports = ExportService(files, data, settings.limits)
         scope_files = ScopeFiles(files, data, settings.limits)
         assets = await self._assets(catalog, stack)
+        if self._cluster is not None:
+            stack.push_async_callback(AssetStoreCheck(node, assets).close)
         texts = TextCompaction(catalog)
         backup = None if settings.backup is None else self._backup(settings.backup, node)
         webhooks = stack.enter_context(closing(WebhookService(catalog, settings.webhooks, settings.limits)))

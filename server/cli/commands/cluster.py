@@ -58,6 +58,9 @@ def init(
     This creates one file per node and the key that all nodes share. Copy NAME.toml and cluster.key to each node. With
     --data, a standalone server becomes the first node of a cluster and keeps its projects, ids and URLs. Give one
     --node in that case, start it, and add the others with `cluster add`.
+
+    To store files, start all nodes with --assets and the same S3 bucket or shared folder. If the standalone server has
+    files in DATA/assets, copy the content of that folder there first.
     """
     addresses = _addresses(nodes, raft_port, peer_port, http_port)
     if data is not None and len(addresses) != 1:
@@ -104,7 +107,8 @@ def leave(data: Path, without_others: bool, yes: bool) -> None:
     """Turn the last node of a cluster into a standalone server.
 
     DATA is its data directory. Remove the other nodes with `cluster remove` while the cluster runs, then stop this one
-    with SIGTERM. If acknowledged commits would be lost, the command changes nothing and tells you what to do.
+    with SIGTERM. If acknowledged commits would be lost, the command changes nothing and tells you what to do. If
+    the nodes had the option --assets, keep it.
 
     If the cluster has permanently lost its majority, --without-others makes the node of DATA the only member. It may
     lack the most recent commits, so choose the node with the newest data. You can add other nodes again later.
