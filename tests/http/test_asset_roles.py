@@ -151,7 +151,8 @@ def test_all_other_assets_look_like_unknown_ones(site: Site) -> None:  # J24
     guest = site.member("guest")
     unknown = AssetFiles({"other": b""})
 
-    hidden, absent = guest.get(asset), guest.get(unknown)
+    hidden = guest.get(asset)
+    absent = guest.get(unknown)
 
     assert (hidden.status_code, hidden.text.replace(asset.id, unknown.id)) == (404, absent.text)
     assert visible(guest, asset) == []
