@@ -32,6 +32,7 @@ from .api.http.middleware import RequestGuard
 from .api.http.routes.route_table import all_routes
 from .api.websocket.websockets import WebSockets
 from .assets.asset_service import ASSET_THREADS, AssetService
+from .backup.asset_backup import AssetBackup
 from .backup.backup_scheduler import BackupScheduler
 from .backup.backup_worker import BackupWorker
 from .backup.restore_service import RestoreService
@@ -66,10 +67,10 @@ from .service.authorizer import Authorizer
 from .service.follower_requests import answer_follower
 from .service.leader_sql import SqlForLeader
 from .service.services import Backup, Services
-from .storage.assets.asset_store import AssetStore
+from .storage.assets.asset_store import DEFAULT_FOLDER, AssetStore
 from .storage.directory_lock import DirectoryLock
 from .storage.files import Files
-from .storage.folder_store import open_store, shares_disk
+from .storage.folder_store import is_same_store, open_store, shares_disk
 from .storage.node_identity import ClusterIdentity, NodeIdentity, finish_leaving, identity, in_cluster
 from .storage.snapshots.chunk_worker import ChunkWorker
 from .storage.snapshots.signed_urls import Signer, signer
@@ -321,7 +322,7 @@ class Sharelite(Starlette):
         if self._cluster is not None:
             stack.push_async_callback(AssetStoreCheck(node, assets).close)
         texts = TextCompaction(catalog)
-        backup = None if settings.backup is None else self._backup(settings.backup, node)
+        backup = None if settings.backup is None else self._backup(settings.backup, node, assets)
         webhooks = stack.enter_context(closing(WebhookService(catalog, settings.webhooks, settings.limits)))
         authorizer = Authorizer(self._authenticate, catalog, settings.limits, settings.personal_workspaces)
         services = Services(
@@ -347,7 +348,7 @@ class Sharelite(Starlette):
         jobs += [HistoryEraser(catalog), HistoryRetention(catalog, settings.backup_policy.days)]
         jobs.append(UsageMeter(catalog))
         if backup is not None:
-            jobs.append(backup.scheduler)
+            jobs += [backup.scheduler, backup.assets]
         jobs.append(services.workspace_deletion)
         for job in jobs:
             job.start()
@@ -356,23 +357,25 @@ class Sharelite(Starlette):
 
     async def _assets(self, catalog: Catalog, stack: AsyncExitStack) -> AssetService:
         settings = self.settings
-        address = settings.assets or (str(settings.data / "assets") if self._cluster is None else None)
+        address = settings.assets or (str(settings.data / DEFAULT_FOLDER) if self._cluster is None else None)
         threads = ThreadPoolExecutor(ASSET_THREADS, "assets")
         stack.push_async_callback(asyncio.to_thread, threads.shutdown, cancel_futures=True)
         if address is None:
             return AssetService(catalog, None, threads, settings.limits, None)
         store = AssetStore(await asyncio.to_thread(open_store, address, settings.limits.asset_bucket_seconds))
         data_disk = settings.data if shares_disk(address, settings.data) else None
-        return AssetService(catalog, store, threads, settings.limits, data_disk)
+        is_backup = settings.backup is not None and is_same_store(address, settings.backup)
+        return AssetService(catalog, store, threads, settings.limits, data_disk, is_backup)
 
-    def _backup(self, address: str, node: Node) -> Backup:
+    def _backup(self, address: str, node: Node, assets: AssetService) -> Backup:
         catalog = node.catalog
         data = self.settings.data
         policy = self.settings.backup_policy
         worker = BackupWorker(address, data, policy)
-        scheduler = BackupScheduler(catalog, worker, data, policy, node.shares_backup)
+        scheduler = BackupScheduler(catalog, worker, data, policy, node.shares_backup, assets.is_backup)
         catalog.on_missing_rows.append(scheduler.fetch_rows)
-        return Backup(scheduler, RestoreService(catalog, data, worker, scheduler.upload_now, scheduler.invalidate))
+        restores = RestoreService(catalog, assets, data, worker, scheduler.upload_now, scheduler.invalidate)
+        return Backup(scheduler, AssetBackup(catalog, assets, scheduler, worker, policy), restores)
 
     @asynccontextmanager
     async def _single_server(self, resources: NodeResources) -> AsyncIterator[tuple[Node, Signer]]:

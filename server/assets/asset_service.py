@@ -118,11 +118,19 @@ class _Recent(Generic[T]):
 
 class AssetService:
     """`store` is None in a cluster without a shared one. `data_disk`: a path on the disk of the data directory, if the
-    store is on that disk too. Methods raise Unavailable while the store cannot be used."""
+    store is on that disk too. `is_backup`: the store is also the server's backup, so it keeps removed assets for a
+    while. Methods raise Unavailable while the store cannot be used."""
 
     def __init__(
-        self, catalog: Catalog, store: AssetStore | None, threads: Executor, limits: Limits, data_disk: Path | None
+        self,
+        catalog: Catalog,
+        store: AssetStore | None,
+        threads: Executor,
+        limits: Limits,
+        data_disk: Path | None,
+        is_backup: bool = False,
     ) -> None:
+        self.is_backup = is_backup
         self._catalog = catalog
         self._store = store
         self._threads = SharedThreads(threads, ASSET_THREADS, limits.workspace_share)
@@ -207,6 +215,7 @@ class AssetService:
             unsized = [pin for pin in kept if not pin.size and pin.folder in sizes]
             sized = [replace(pin, size=sizes[pin.folder]) for pin in unsized]
             list(in_parallel(store.put_pin, sized))
+            list(in_parallel(store.put_removed_pin, pins if self.is_backup else ()))
             list(in_parallel(store.delete_pin, [*unsized, *pins]))
             return pinned_bytes([*kept, *sized])
 

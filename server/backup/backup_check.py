@@ -12,12 +12,9 @@ from msgspec import Struct
 from ..common.errors import ShareliteError
 from ..storage.files import Files
 from ..storage.object_store import ObjectNotFound, ObjectStore, ObjectStoreError
-from .backup_layout import BackupIndex
+from .backup_layout import CLOCK_SECONDS, BackupIndex
 from .project_restorer import Progress, Restorer, no_progress
 from .restore_point import RestorePoint
-
-#: Maximum clock difference. S3 rejects requests at 15 minutes.
-CLOCK_SECONDS = 60.0
 
 
 class CheckResult(Struct, frozen=True):

@@ -20,6 +20,10 @@ ROOT = "sharelite.json"
 GARBAGE = "garbage.json"
 CHUNKS = "chunks/"
 PROJECTS = "projects/"
+#: Exists if the assets in the backup are copies. Without it, a server uses them, and only that server collects them.
+ASSET_COPIES = "asset-copies.json"
+#: Maximum difference between the clocks of the server and the storage. S3 rejects requests at 15 minutes.
+CLOCK_SECONDS = 60.0
 
 T = TypeVar("T")
 

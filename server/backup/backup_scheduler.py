@@ -63,14 +63,22 @@ class LastUpload(NamedTuple):
 
 
 class BackupScheduler(LogFollower):
-    """Its cursor is each project's index in the backup. `data` is the data directory. `is_shared`: see UploadTask."""
+    """Its cursor is each project's index in the backup. `data` is the data directory. `is_shared`: see UploadTask.
+    `is_asset_store`: the server keeps its assets at the same address."""
 
     def __init__(
-        self, catalog: Catalog, worker: BackupWorker, data: Path, policy: BackupPolicy, is_shared: bool
+        self,
+        catalog: Catalog,
+        worker: BackupWorker,
+        data: Path,
+        policy: BackupPolicy,
+        is_shared: bool,
+        is_asset_store: bool,
     ) -> None:
         schedule = Schedule(policy.quiet_seconds, policy.max_lag_seconds, concurrency=CONCURRENCY)
         super().__init__("the backup", catalog, schedule)
         self._is_shared = is_shared
+        self._is_asset_store = is_asset_store
         self._worker = worker
         self._data = data
         self._policy = policy
@@ -112,8 +120,7 @@ class BackupScheduler(LogFollower):
         record = self._catalog.projects.get_any(project)
         if record is not None and record.state != "ready":
             return None
-        async with self._recording_failure(CATALOG_ID):
-            await self._claim_backup()
+        await self.claim()
         async with self._recording_failure(project):
             if record is None and project != CATALOG_ID:
                 await self._delete(project)
@@ -162,6 +169,11 @@ class BackupScheduler(LogFollower):
         """Discard what is known of a project, because its log was replaced."""
         self._forget(project)
         self.wake(project)
+
+    async def claim(self) -> None:
+        """Call this before writing to the backup. Raises ShareliteError unless it belongs to this server."""
+        async with self._recording_failure(CATALOG_ID):
+            await self._claim_backup()
 
     async def upload_now(self, project: str) -> None:
         """Upload everything that a project has now. Raises ShareliteError."""
@@ -215,7 +227,7 @@ class BackupScheduler(LogFollower):
                 if may_lack_deletions:
                     await self._worker.call("delete_missed")
                     may_lack_deletions = False
-                if removed := await self._worker.call("sweep"):
+                if removed := await self._worker.call("sweep", self._is_asset_store):
                     logger.info("deleted unneeded objects from the backup", extra={"objects": removed})
             except ShareliteError as problem:
                 logger.warning("garbage collection of the backup failed, retrying later: %s", problem)

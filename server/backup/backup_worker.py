@@ -11,6 +11,7 @@ import msgspec
 from ..common.errors import ShareliteError
 from ..config import BackupPolicy
 from ..processes.worker_process import ProcessEnded, WorkerProcess
+from ..storage.assets.asset_store import Pin
 from ..storage.object_store import ObjectStoreError
 from .backup_layout import BackupIndex
 from .project_restorer import RestoreResult
@@ -35,7 +36,7 @@ class BackupWorker:
         try:
             return await self._process.ask(method, *arguments)
         except ProcessEnded:
-            raise ObjectStoreError(self.address, "the process that accesses it ended") from None
+            raise ObjectStoreError(self.address, "the backup process ended") from None
         except ShareliteError:
             raise
         except Exception as problem:
@@ -55,6 +56,16 @@ class BackupWorker:
         """Restore a project to a folder. Raises ShareliteError."""
         restored: RestoreResult = await self.call("restore", request)
         return restored
+
+    async def find_pins(self, index: BackupIndex, since: int | None) -> list[Pin]:
+        """See `pins_to_restore`. Raises ShareliteError."""
+        pins: list[Pin] = await self.call("find_pins", index.workspace, index.id, since)
+        return pins
+
+    async def restore_assets(self, address: str, pins: dict[Pin, Pin]) -> list[str]:
+        """See `backed_up_assets.restore_assets`. Raises ShareliteError."""
+        incomplete: list[str] = await self.call("restore_assets", address, pins)
+        return incomplete
 
     async def close(self) -> None:
         """Stop the process without waiting for work in progress, which the next upload continues."""

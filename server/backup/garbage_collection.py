@@ -13,7 +13,9 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from ..config import BackupPolicy
+from ..storage.assets.asset_store import AssetStore
 from ..storage.object_store import ObjectStore, in_parallel
+from .backed_up_assets import manifest_of, unreferenced_copies
 from .backup_layout import (
     CHUNKS,
     FORMAT,
@@ -60,41 +62,45 @@ def sweep(backup: ObjectStore, policy: BackupPolicy) -> int:
     unreferenced = _unreferenced(backup, policy, now)
     recorded = set(decode(backup.get(GARBAGE), Garbage, GARBAGE).names) if before is not None else set()
     garbage = [name for name in unreferenced if name in recorded]
-    # Remove project.json last, so that an interrupted run can be continued.
+    # Remove project.json and the manifests of assets last, so that an interrupted run can be continued.
     removed = 0
     for last in (False, True):
-        names = [name for name in garbage if name.endswith("/project.json") == last]
+        names = [name for name in garbage if (name.endswith("/project.json") or name == manifest_of(name)) == last]
         removed += sum(in_parallel(lambda name: _remove_if_old(backup, name, now - policy.grace_seconds), names))
     backup.put(GARBAGE, encode(Garbage(FORMAT, [name for name in unreferenced if name not in recorded])))
     return removed
 
 
 def _remove_if_old(backup: ObjectStore, name: str, old: float) -> bool:
-    """Remove an object unless it was rewritten since it was listed."""
+    """Remove an object unless it was rewritten since it was listed, or its asset is being copied."""
     stored = backup.stat(name)
     if stored is None or stored.at > old:
+        return False
+    if (manifest := manifest_of(name)) and (stored := backup.stat(manifest)) and stored.at > old:
         return False
     backup.delete(name)
     return True
 
 
 def _unreferenced(backup: ObjectStore, policy: BackupPolicy, now: float) -> list[str]:
-    """Unreferenced objects, except those written recently. The objects of deleted projects and replaced logs are kept
-    for some days."""
+    """Unreferenced objects, except recent ones of logs and snapshots. The objects of deleted projects, replaced logs
+    and removed assets are kept for some days."""
     objects = list(backup.names(PROJECTS))
     indexes = [stored for stored in objects if stored.name.endswith("/project.json")]
     oldest = now - policy.days * DAY_SECONDS
     referenced: set[str] = set()
+    is_kept: dict[str, bool] = {}
     for stored, index in zip(
         indexes, in_parallel(lambda stored: _read(backup, stored.name, BackupIndex), indexes), strict=True
     ):
-        if index.deleted is None or stored.at >= oldest:
+        is_kept[index.id] = index.deleted is None or stored.at >= oldest
+        if is_kept[index.id]:
             referenced |= replace(index, former=retained_logs(index.former, policy, now)).object_names() | {stored.name}
     snapshots = [name for name in referenced if "/snapshots/" in name]
     for document in in_parallel(lambda name: _read(backup, name, ChunkList), snapshots):
         referenced.update(map(chunk_key, document.chunks))
     objects += backup.names(CHUNKS)
-    return [
+    return unreferenced_copies(AssetStore(backup), is_kept, oldest) + [
         stored.name for stored in objects if stored.name not in referenced and stored.at <= now - policy.grace_seconds
     ]
 

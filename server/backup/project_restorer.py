@@ -33,7 +33,7 @@ from ..sync.log import digests
 from ..sync.log.apply_changes import POSITION, DatabaseWriter, Mismatch
 from ..sync.log.log_entry import LogRecord, entry_time
 from ..sync.log.log_recovery import bases_of, catch_up_with_log
-from ..sync.log.project_log import ProjectLog, last_lost_entry
+from ..sync.log.project_log import ProjectLog, last_commit_time, last_lost_entry
 from ..sync.stored_tables import read_tables
 from .backup_layout import (
     PROJECTS,
@@ -73,13 +73,16 @@ class Unrestorable(ShareliteError):
 
 class RestoreResult(Struct, frozen=True):
     """The restored files of a project. `unreadable` lists the versions of snapshots that could not be read.
-    `is_later`: the requested point was dropped, and this is the oldest version after it."""
+    `is_later`: the requested point was dropped, and this is the oldest version after it. `committed`: the time of the
+    version, in ms since 1970. `incomplete_assets`: the ids of those whose pieces the backup has lost."""
 
     version: int
     seq: int
     snapshot: int
     unreadable: tuple[int, ...] = ()
     is_later: bool = False
+    committed: int = 0
+    incomplete_assets: tuple[str, ...] = ()
 
 
 def no_progress(what: str | None, steps: int) -> None: ...
@@ -232,6 +235,7 @@ class Restorer:
                     f"project {name!r} has no version {point.version} in the backup; the newest is {version}"
                 )
             with closing(databases.log_reader()) as reader:
+                committed = last_commit_time(reader)
                 if last_lost_entry(reader):
                     databases.mark_history_lost()
             snapshot, unreadable = self._restore_rows(databases, log, snapshots)
@@ -244,7 +248,7 @@ class Restorer:
                 if digests.database_digest(reader, read_tables(reader).values()) != apply.row_digest:
                     raise Unrestorable(f"project {name!r}: its rows do not match their digest")
             databases.truncate_wal()
-            return RestoreResult(version, log.position.seq, snapshot, unreadable)
+            return RestoreResult(version, log.position.seq, snapshot, unreadable, committed=committed)
         finally:
             databases.close()
 

@@ -15,7 +15,9 @@ from typing import Protocol
 
 import apsw
 from msgspec import Struct
+from msgspec.structs import replace
 
+from ..assets.asset_service import AssetService
 from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ProjectRecord, ProjectSettings
 from ..catalog.grant_registry import member_operation, new_member
@@ -23,8 +25,10 @@ from ..catalog.project_folders import RESTORE_FOLDER
 from ..common.cancellation import uncancelled
 from ..common.errors import AlreadyExists, Conflict, NotFound, ShareliteError
 from ..common.names import CATALOG_ID, new_project_id, split_project_name, valid_project_name
+from ..storage.assets.asset_store import Pin, best_pins, pinned_bytes, workspace_key
 from ..storage.files import Files
-from ..storage.object_store import ObjectStore
+from ..storage.object_store import ObjectStore, in_parallel
+from .backed_up_assets import needed_since
 from .backup_layout import BackupIndex, StoredMember
 from .project_restorer import Progress, Restorer, RestoreResult, find_project, no_progress
 from .restore_point import RestorePoint
@@ -55,6 +59,12 @@ class RestoreSource(Protocol):
     async def restore(self, request: RestoreRequest) -> RestoreResult:
         """After an error, no folder is left."""
 
+    async def find_pins(self, index: BackupIndex, since: int | None) -> list[Pin]:
+        """See `pins_to_restore`."""
+
+    async def restore_assets(self, address: str, pins: dict[Pin, Pin]) -> list[str]:
+        """See `restore_assets`. `address`: that of the store of assets."""
+
 
 class RestoreService:
     """`upload_now` uploads all changes of a project before it is replaced. `on_replaced` reports that it has a new
@@ -63,12 +73,14 @@ class RestoreService:
     def __init__(
         self,
         catalog: Catalog,
+        assets: AssetService,
         data: Path,
         source: RestoreSource,
         upload_now: Callable[[str], Awaitable[None]],
         on_replaced: Callable[[str], None],
     ) -> None:
         self._catalog = catalog
+        self._assets = assets
         self._data = data
         self.source = source
         self._upload_now = upload_now
@@ -97,7 +109,13 @@ class RestoreService:
         id = new_project_id(index.workspace)
         async with self._restored_files(index.id, point, id) as restored:
             settings = ProjectSettings(name, index.workspace, index.title, index.meta)
-            record = await self._catalog.create_from_backup(id, settings, index.contract, self._folder(id), by)
+
+            async def restore_assets(record: ProjectRecord) -> None:
+                nonlocal restored
+                restored = await self._restore_assets(index, point, restored, record)
+
+            folder = self._folder(id)
+            record = await self._catalog.create_from_backup(id, settings, index.contract, folder, by, restore_assets)
         if with_members:
             await self._copy_members(index, record, by)
         return record, restored
@@ -126,11 +144,60 @@ class RestoreService:
             async with self._restored_files(record.id, point, record.id) as restored:
                 if not old_access:
                     await self._require_no_looser_roles(record)
-                await self._catalog.replace(record.id, self._folder(record.id), lambda: self._upload_now(record.id))
+                index = await self.source.find(record.id)
+                async with self._assets.pruning_lock(record.id):
+                    result = await self._restore_assets(index, point, restored, record)
+                    await self._catalog.replace(record.id, self._folder(record.id), lambda: self._upload_now(record.id))
             self._on_replaced(record.id)
-            return restored
+            return result
         finally:
             self._in_progress.discard(record.id)
+
+    async def _restore_assets(
+        self, index: BackupIndex, point: RestorePoint, restored: RestoreResult, target: ProjectRecord
+    ) -> RestoreResult:
+        """Give `target` the assets that the original has in the backup, and those that it has now: the backup may not
+        have them yet. They count towards the quota, which does not stop a restore. Raises NoAssetStore."""
+        assets = self._assets
+        is_deleted = self._catalog.projects.get_any(index.id) is None
+        stored = await self.source.find_pins(index, needed_since(index, point, restored.committed, is_deleted))
+        if not stored and not assets.has_store:
+            return restored
+        copies = {self._pin_for(target, pin): pin for pin in stored}
+        async with assets.lock(target.workspace):  # pins come first, so that the bytes are not collected
+            folders = {pin.folder for pin in await self._put_pins(index.id, target, list(copies))}
+        copies = {pin: original for pin, original in copies.items() if pin.folder in folders}
+        incomplete = set(await self.source.restore_assets(assets.store.objects.address, copies)) if copies else set()
+        assets.report_changed_pins(copies)  # now they are complete
+        return replace(restored, incomplete_assets=tuple(pin.id for pin in copies if pin.folder in incomplete))
+
+    def _pin_for(self, target: ProjectRecord, stored: Pin) -> Pin:
+        """Bytes whose home this catalog has never had would never be collected, so they get a new one."""
+        projects = self._catalog.projects
+        is_known = projects.get_any(stored.home) is not None or projects.was_deleted(stored.home)
+        return replace(stored, project=target.id, home=stored.home if is_known else target.id)
+
+    async def _put_pins(self, original: str, target: ProjectRecord, restored: list[Pin]) -> list[Pin]:
+        """Write the restored pins, and the current ones of the original. Returns all of them."""
+        assets = self._assets
+        store = assets.store
+        workspace = target.workspace
+        present = await assets.run(workspace, lambda: list(store.pins(workspace_key(workspace))))
+        pins = best_pins(replace(pin, project=target.id) for pin in present if pin.project == original)
+        for pin in restored:
+            other = pins.get(pin.id)
+            if other is None or (other.home != pin.home and not (await assets.state(workspace, other)).is_ready):
+                pins[pin.id] = pin
+        own = {pin.name: pin for pin in present if pin.project == target.id}
+        if added := {id: pin for id, pin in pins.items() if pin.name not in own}:
+            size = pinned_bytes([*present, *added.values()]) - pinned_bytes(present)
+            await assets.run(workspace, assets.require_free_space, size)
+            try:
+                await assets.run(workspace, lambda: list(in_parallel(store.put_pin, added.values())))
+            finally:
+                assets.report_changed_pins(added.values())
+            await assets.unpin(workspace, [pin for pin in own.values() if pin.id in added])
+        return list(pins.values())
 
     async def _require_no_looser_roles(self, record: ProjectRecord) -> None:
         if record.contract is not None:

@@ -181,10 +181,15 @@ class LogFollower(ABC):
         return project in self._pending or project in self._running
 
     @property
-    def pending_count(self) -> int:
-        """The number of projects that are behind or wait for their first run; at least 1 until `resume` has ended."""
+    def pending_projects(self) -> set[str]:
+        """The projects that are behind or wait for their first run."""
         behind = {project for project, run in self._pending.items() if run.first_change < inf or run.failures}
-        return max(len(behind | self._ready | self._running.keys()), int(self._to_resume is not None))
+        return behind | self._ready | self._running.keys()
+
+    @property
+    def pending_count(self) -> int:
+        """Their number; at least 1 until `resume` has ended."""
+        return max(len(self.pending_projects), int(self._to_resume is not None))
 
     @property
     def lag_seconds(self) -> float:

@@ -21,15 +21,16 @@ class NoBackup(ShareliteError):
 
 class BackupProgress(Struct):
     """`behind_seconds`: the age of the oldest change that is not in the backup; `waiting`: the number of projects with
-    such changes."""
+    such changes. Both include assets, unless their upload is unfinished."""
 
     behind_seconds: float
     waiting: int
     failing: bool
 
 
-class BackedUpProject(Struct):
-    """The newest version and the newest snapshot in the backup, and why the project cannot be backed up."""
+class BackedUpProject(Struct, omit_defaults=True):
+    """The newest version and the newest snapshot in the backup, and why the project cannot be backed up.
+    `assets_waiting`: the backup may still lack some of its assets."""
 
     id: str
     workspace: str
@@ -37,6 +38,7 @@ class BackedUpProject(Struct):
     version: int | None
     snapshot: int | None
     problem: str | None
+    assets_waiting: bool = False
 
 
 class BackupStatus(BackupProgress, kw_only=True):
@@ -48,12 +50,15 @@ class BackupStatus(BackupProgress, kw_only=True):
     next: str | None
 
 
-class RestoredProject(Struct):
+class RestoredProject(Struct, omit_defaults=True):
+    """`incomplete_assets`: the ids of those whose pieces the backup has lost. Add their files again."""
+
     id: str
     workspace: str
     name: str
     version: int
     replaced: bool
+    incomplete_assets: tuple[str, ...] = ()
 
 
 class OperatorAccess:
@@ -81,6 +86,7 @@ class OperatorAccess:
         scheduler = backup.scheduler
         page = await self._services.catalog.projects.page(ProjectSelection(everything=True), request)
         reports = await scheduler.uploaded([record.id for record in page.records])
+        assets_waiting = backup.assets.pending_projects
         projects = []
         for record in page.records:
             report = reports.get(record.id)
@@ -92,13 +98,13 @@ class OperatorAccess:
                     record.shown_title,
                     version,
                     snapshot,
-                    scheduler.problems.get(record.id),
+                    scheduler.problems.get(record.id) or backup.assets.problems.get(record.id),
+                    record.id in assets_waiting,
                 )
             )
         lag = asdict(_progress(backup))
-        return BackupStatus(
-            **lag, address=scheduler.address, problem=scheduler.problem, projects=projects, next=page.next
-        )
+        problem = scheduler.problem or backup.assets.problem
+        return BackupStatus(**lag, address=scheduler.address, problem=problem, projects=projects, next=page.next)
 
     async def restore_as_new(
         self, project: str, point: RestorePoint, name: str | None, with_members: bool
@@ -106,14 +112,14 @@ class OperatorAccess:
         """`project`: id, name or `workspace/name` in the backup."""
         restores = self._backup().restores
         record, done = await restores.restore_as_new(project, point, name, self._identity.user, with_members)
-        return RestoredProject(record.id, record.workspace, record.label, done.version, replaced=False)
+        return RestoredProject(record.id, record.workspace, record.label, done.version, False, done.incomplete_assets)
 
     async def restore_in_place(self, project: str, point: RestorePoint, old_access: bool) -> RestoredProject:
         """`project`: id or name."""
         restores = self._backup().restores
         record = self._services.catalog.projects.resolve(project)
         done = await restores.restore_in_place(record, point, old_access)
-        return RestoredProject(record.id, record.workspace, record.label, done.version, replaced=True)
+        return RestoredProject(record.id, record.workspace, record.label, done.version, True, done.incomplete_assets)
 
     def _backup(self) -> Backup:
         """Raises NoBackup."""
@@ -151,11 +157,13 @@ class OperatorAccess:
         metrics.set_projects(services.catalog.counts())
         services.node.update_metrics(metrics)
         if services.backup is not None:
-            scheduler = services.backup.scheduler
-            metrics.set_backup(scheduler.lag_seconds, scheduler.pending_count, scheduler.failing)
+            progress = _progress(services.backup)
+            metrics.set_backup(progress.behind_seconds, progress.waiting, progress.failing)
         return metrics.render()
 
 
 def _progress(backup: Backup) -> BackupProgress:
-    scheduler = backup.scheduler
-    return BackupProgress(round(scheduler.lag_seconds, 1), scheduler.pending_count, scheduler.failing)
+    logs = backup.scheduler
+    assets = backup.assets
+    waiting = max(len(logs.pending_projects | assets.pending_projects), logs.pending_count, assets.pending_count)
+    return BackupProgress(round(max(logs.lag_seconds, assets.lag_seconds), 1), waiting, logs.failing or assets.failing)

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from ..assets.asset_copies import AssetCopies
 from ..assets.asset_service import AssetService
+from ..backup.asset_backup import AssetBackup
 from ..backup.backup_scheduler import BackupScheduler
 from ..backup.restore_service import RestoreService
 from ..catalog.catalog import Catalog
@@ -31,6 +32,7 @@ class Backup(NamedTuple):
     """The services of a server that has a backup."""
 
     scheduler: BackupScheduler
+    assets: AssetBackup
     restores: RestoreService
 
 

@@ -30,6 +30,21 @@ def open_store(address: str, timeout: float | None = None) -> ObjectStore:
     return FolderStore(Path(address.removeprefix("file://")))
 
 
+def is_same_store(address: str, other: str) -> bool:
+    """Whether two addresses name the same folder, or the same prefix of a bucket. An invalid one names nothing."""
+
+    def place(address: str) -> object:
+        location = parse_address(address)
+        if location.bucket:
+            return (location.endpoint or "").rstrip("/"), location.bucket, location.prefix
+        return os.path.normcase(os.path.realpath(address.removeprefix("file://")))
+
+    try:
+        return place(address) == place(other)
+    except ObjectStoreError:  # reported when the store is used
+        return False
+
+
 def shares_disk(address: str, path: Path) -> bool:
     """Whether a store is a folder on the same file system as an existing path. The folder need not exist yet."""
     if parse_address(address).bucket:

@@ -11,11 +11,13 @@ import click
 from rich.console import Console
 from rich.markup import escape
 
+from ...backup.backed_up_assets import verify_assets
 from ...backup.backup_check import check as steps_of
 from ...backup.backup_check import verify_restore
 from ...backup.project_restorer import all_projects, find_project
 from ...common.errors import NotFound
 from ...config import BackupPolicy
+from ...storage.assets.asset_store import AssetStore, Pin, best_pins, pinned_bytes
 from ...storage.folder_store import open_store
 from ..progress import progress_callback
 from ..text_table import print_table
@@ -61,13 +63,20 @@ def check(address: str) -> None:
 @ADDRESS_ARGUMENT
 def status(address: str) -> None:
     """List the projects in a backup."""
+    store = open_store(address)
+    pins: dict[str, list[Pin]] = {}
+    for pin in AssetStore(store).pins():
+        pins.setdefault(pin.project, []).append(pin)
     rows = []
-    for each in all_projects(open_store(address)):
+    for each in all_projects(store):
         snapshot = each.snapshots[-1].version if each.snapshots else ""
         name = each.label + ("" if each.deleted is None else f" (deleted {_format_time(each.deleted)})")
         log = f"{sum(segment.size for segment in each.log) // 1024:,}"
-        rows.append((name, each.version, _format_time(each.updated), snapshot, len(each.snapshots), log, each.id))
-    print_table(("Name", "Version", "Last change", "Snapshot", "Snapshots", "Log KiB", "Id"), rows)
+        own = best_pins(pins.get(each.id, ())).values()
+        assets = f"{len(own):,} ({pinned_bytes(own) // 1024:,} KiB)" if own else ""
+        updated = _format_time(each.updated)
+        rows.append((name, each.version, updated, snapshot, len(each.snapshots), log, assets, each.id))
+    print_table(("Name", "Version", "Last change", "Snapshot", "Snapshots", "Log KiB", "Assets", "Id"), rows)
 
 
 @backup.command()
@@ -78,17 +87,19 @@ def status(address: str) -> None:
 def verify(address: str, projects: tuple[str, ...]) -> None:
     """Test whether all projects can be restored.
 
-    Restores every project to a temporary folder and compares all digests. Exits with status 1 if a project cannot be
-    restored exactly.
+    Restores every project to a temporary folder and compares all digests. Reads all assets and compares their hashes.
+    Exits with status 1 if a project cannot be restored exactly.
     """
     store = open_store(address)
     indexes = [find_project(store, name) for name in projects] if projects else all_projects(store)
     if not indexes:
         raise NotFound("project in the backup", address)
     failed = 0
+    verified: dict[str, str | None] = {}
     with tempfile.TemporaryDirectory(prefix="sharelite-verify-") as folder, progress_callback() as progress:
         for each in indexes:
             problems = verify_restore(store, each, Path(folder), progress)
+            problems += verify_assets(AssetStore(store), each, verified, progress)
             failed += bool(problems)
             for problem in problems:
                 click.echo(f"{each.label}: {problem}")
@@ -102,7 +113,10 @@ def verify(address: str, projects: tuple[str, ...]) -> None:
 @backup.command()
 @ADDRESS_ARGUMENT
 @click.option(
-    "--days", default=BackupPolicy().days, show_default=True, help="Keep deleted projects for this many days."
+    "--days",
+    default=BackupPolicy().days,
+    show_default=True,
+    help="Keep deleted projects and removed assets for this many days.",
 )
 def sweep(address: str, days: float) -> None:
     """Delete unreferenced objects. A running server does this once a day."""

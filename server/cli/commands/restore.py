@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
+from collections.abc import Sequence
 from datetime import datetime
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -14,12 +15,14 @@ from rich.markup import escape
 
 from ...api.http.backend import Backend
 from ...app import create_app
+from ...backup.backed_up_assets import pins_to_restore, restore_assets
 from ...backup.backup_layout import BackupIndex
 from ...backup.project_restorer import Progress, RestoreResult, find_project
 from ...backup.restore_all import RestoreOutcome, restore_everything
 from ...backup.restore_point import RestorePoint
 from ...backup.restore_service import RestoreRequest, RestoreService
 from ...common.names import with_workspace
+from ...storage.assets.asset_store import AssetStore, Pin
 from ...storage.directory_lock import DirectoryLock
 from ...storage.files import Files
 from ...storage.folder_store import open_store
@@ -48,6 +51,13 @@ class Timestamp(click.ParamType[int]):
     show_envvar=True,
     help="The backup: a folder or s3://bucket/prefix.",
 )
+@click.option(
+    "--assets",
+    envvar="SHARELITE_ASSETS",
+    show_envvar=True,
+    show_default="DATA/assets",
+    help="Where the server on DATA stores the files of projects, as for `sharelite serve`. A cluster needs it.",
+)
 @click.option("--project", help="Restore only this project (id, name or workspace/name).")
 @click.option("--version", type=click.IntRange(1), help="The version to restore. Default: the newest.")
 @click.option("--at", type=Timestamp(), help="The time to restore, e.g. '2026-12-18 09:30' (local time).")
@@ -71,6 +81,7 @@ class Timestamp(click.ParamType[int]):
 def restore(
     data: Path | None,
     address: str | None,
+    assets: str | None,
     project: str | None,
     version: int | None,
     at: int | None,
@@ -84,8 +95,8 @@ def restore(
     """Restore projects from a backup: all of them into a new data directory DATA, or one --project into DATA or a
     running server.
 
-    All data is verified: chunks and rows against their hashes, log entries against their chain of digests. If you
-    replace a project, connected clients reload it and keep their unsent changes.
+    All data is verified: chunks, rows and assets against their hashes, log entries against their chain of digests. If
+    you replace a project, connected clients reload it and keep their unsent changes.
 
     Revoked access does not return unless you ask for it: members, links and public access stay as they were last,
     and a project that is restored as a new one is private.
@@ -122,17 +133,21 @@ def restore(
             restored = server.request("POST", "/v1/backup/restore", body, seconds=None)
         label = with_workspace(restored["workspace"], restored["name"])
         click.echo(f"restored {label} at version {restored['version']} ({restored['id']})")
+        if incomplete := restored.get("incomplete_assets"):
+            click.echo(f"{label}: {_incomplete_assets(incomplete)}", err=True)
+            sys.exit(1)
         return
     if address is None:
         raise click.UsageError("missing option --backup: the backup to restore from")
     with progress_callback() as progress:
         if project is None:
             with DirectoryLock(data):
-                done = restore_everything(open_store(address), Files(), data, at, progress, old_access)
+                store = None if assets is None else open_store(assets)
+                done = restore_everything(open_store(address), Files(), data, at, progress, old_access, store)
         else:
-            options = RestoreOptions(name, replace, with_members, old_access)
+            options = RestoreOptions(name, replace, with_members, old_access, assets)
             done = [asyncio.run(_restore_project(data, address, project, point, options, progress))]
-    _print_report(data, done)
+    _print_report(data, assets, done)
 
 
 class RestoreOptions(NamedTuple):
@@ -140,6 +155,7 @@ class RestoreOptions(NamedTuple):
     replace: bool
     with_members: bool
     old_access: bool
+    assets: str | None
 
 
 class DirectSource:
@@ -155,6 +171,13 @@ class DirectSource:
     async def restore(self, request: RestoreRequest) -> RestoreResult:
         return await asyncio.to_thread(request.run, self._backup, self._progress)
 
+    async def find_pins(self, index: BackupIndex, since: int | None) -> list[Pin]:
+        return await asyncio.to_thread(pins_to_restore, AssetStore(self._backup), index.workspace, index.id, since)
+
+    async def restore_assets(self, address: str, pins: dict[Pin, Pin]) -> list[str]:
+        stores = AssetStore(self._backup), AssetStore(open_store(address))
+        return await asyncio.to_thread(restore_assets, *stores, pins, self._progress)
+
 
 async def _restore_project(
     data: Path, address: str, project: str, point: RestorePoint, options: RestoreOptions, progress: Progress
@@ -162,7 +185,7 @@ async def _restore_project(
     """Restore one project as the server would, with progress bars. A restored copy under a new id is not backed up
     here: the server does that when it runs."""
     source = DirectSource(address, progress)
-    app = create_app(data, backup=address if options.replace else None)
+    app = create_app(data, assets=options.assets, backup=address if options.replace else None)
     async with app.running():
         backend: Backend = app.state.backend
         if backend.services.backup is not None:
@@ -171,17 +194,25 @@ async def _restore_project(
             record = backend.catalog.projects.resolve(project)
             done = await restores.restore_in_place(record, point, options.old_access)
         else:
-            restores = RestoreService(backend.catalog, data, source, _skip_upload, lambda project: None)
+            restores = RestoreService(
+                backend.catalog, backend.services.assets, data, source, _skip_upload, lambda project: None
+            )
             record, done = await restores.restore_as_new(project, point, options.name, "restore", options.with_members)
         label = with_workspace(record.workspace, record.label)
-        return RestoreOutcome(record.id, label, done.version, unreadable=done.unreadable)
+        return RestoreOutcome(
+            record.id, label, done.version, unreadable=done.unreadable, incomplete_assets=done.incomplete_assets
+        )
 
 
 async def _skip_upload(project: str) -> None:
     """No preparation: a new project replaces nothing."""
 
 
-def _print_report(data: Path, done: list[RestoreOutcome]) -> None:
+def _incomplete_assets(ids: Sequence[str]) -> str:
+    return f"the backup has lost pieces of these assets; add their files again: {', '.join(ids)}"
+
+
+def _print_report(data: Path, assets: str | None, done: list[RestoreOutcome]) -> None:
     out = Console(stderr=True, highlight=False, soft_wrap=True)
     for each in done:
         if each.missing:
@@ -190,6 +221,8 @@ def _print_report(data: Path, done: list[RestoreOutcome]) -> None:
             out.print(f"[bold red]{escape(each.name)}[/]: {escape(each.problem)}")
         else:
             click.echo(f"restored {each.name} at version {each.version} ({each.id})")
+            if each.incomplete_assets:
+                out.print(f"[bold red]{escape(each.name)}[/]: {_incomplete_assets(each.incomplete_assets)}")
             if each.is_later:
                 why = "its earlier history was dropped, so this is the oldest version that remains"
                 out.print(f"[bold yellow]{escape(each.name)}[/] is newer than the requested time: {why}")
@@ -200,6 +233,7 @@ def _print_report(data: Path, done: list[RestoreOutcome]) -> None:
                     f"[bold yellow]{escape(each.name)}[/] has older rules, which may allow more: {roles}. {advice}"
                 )
     restored = sum(not (each.missing or each.problem) for each in done)
-    out.print(f"[bold]{restored}[/] of {len(done)} projects restored; next: `sharelite serve {escape(str(data))}`")
-    if any(each.problem for each in done):
+    command = f"sharelite serve {data}" + ("" if assets is None else f" --assets '{assets}'")
+    out.print(f"[bold]{restored}[/] of {len(done)} projects restored; next: `{escape(command)}`")
+    if any(each.problem or each.incomplete_assets for each in done):
         sys.exit(1)

@@ -2,6 +2,7 @@
 
     assets/<home>/<id>/manifest, 0, 1, ...          home: the project that received the upload
     pins/<workspace>/<project>/<id>.<home>.<size>   empty; workspace: the SHA-256 of its name
+    removed-pins/<the same>                         in a backup: keeps the bytes of a removed pin for some days
 
 A *pin* is the right of a project to read an asset. It is written before the bytes, so bytes without a pin are garbage.
 Uploads are never shared between projects by their id; otherwise an id would reveal and grant something.
@@ -21,10 +22,13 @@ from .asset_manifest import PIECE_BYTES, AssetInvalid, AssetManifest, load_manif
 
 ASSETS = "assets/"
 PINS = "pins/"
+REMOVED_PINS = "removed-pins/"
 MANIFEST = "manifest"
 #: An empty object that tells an asset that has lost a piece from an upload that was abandoned.
 COMPLETE = "complete"
-PIN_NAME = re.compile(r"pins/([0-9a-f]{64})/([0-9a-f]{32})/([0-9a-f]{64})\.([0-9a-f]{32})\.([0-9]{1,19})")
+#: Where the store is in a data directory, unless it has an address of its own.
+DEFAULT_FOLDER = "assets"
+PIN_NAME = re.compile(r"(?:removed-)?pins/([0-9a-f]{64})/([0-9a-f]{32})/([0-9a-f]{64})\.([0-9a-f]{32})\.([0-9]{1,19})")
 
 
 class Pin(Struct, frozen=True):
@@ -41,6 +45,10 @@ class Pin(Struct, frozen=True):
     @property
     def name(self) -> str:
         return f"{PINS}{self.workspace}/{self.project}/{self.id}.{self.home}.{self.size}"
+
+    @property
+    def removed_name(self) -> str:
+        return REMOVED_PINS + self.name.removeprefix(PINS)
 
     @property
     def folder(self) -> str:
@@ -74,13 +82,23 @@ class AssetStore:
 
     def pins(self, workspace: str = "", project: str = "", id: str = "") -> Iterator[Pin]:
         """All pins, or those of a workspace (by its key), of one of its projects, or of one asset there."""
-        prefix = PINS + "".join(f"{part}/" for part in (workspace, project) if part) + id
+        return self._pins(PINS, workspace, project, id)
+
+    def removed_pins(self, workspace: str = "", project: str = "") -> Iterator[Pin]:
+        """Like `pins`. `at` is the time of the removal."""
+        return self._pins(REMOVED_PINS, workspace, project, "")
+
+    def _pins(self, folder: str, workspace: str, project: str, id: str) -> Iterator[Pin]:
+        prefix = folder + "".join(f"{part}/" for part in (workspace, project) if part) + id
         for stored in self.objects.names(prefix):
             if match := PIN_NAME.fullmatch(stored.name):
                 yield Pin(match[1], match[2], match[3], match[4], int(match[5]), stored.at)
 
     def put_pin(self, pin: Pin) -> None:
         self.objects.put(pin.name, b"")
+
+    def put_removed_pin(self, pin: Pin) -> None:
+        self.objects.put(pin.removed_name, b"")
 
     def delete_pin(self, pin: Pin) -> None:
         self.objects.delete(pin.name)
