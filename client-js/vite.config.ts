@@ -1,6 +1,6 @@
 /**
- * Builds the bundles for pages without a bundler: the store, the viewer (which does not load the store) and their
- * workers. Copies the engines' .wasm files next to them. tsc builds the library itself.
+ * Builds the bundles for pages without a bundler: the store, the viewer (which does not load the store), their
+ * workers, and assets. Copies the engines' .wasm files next to them. tsc builds the library itself.
  */
 import { copyFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -12,6 +12,7 @@ const here = (path: string): string => fileURLToPath(new URL(path, import.meta.u
 const FILES: Record<string, { entry: string; file: string }> = {
   production: { entry: 'src/index.ts', file: 'sharelite.js' },
   viewer: { entry: 'src/viewer.ts', file: 'viewer.js' },
+  assets: { entry: 'src/assets/index.ts', file: 'assets.js' },
   patterns: { entry: 'src/validate/pattern-engine.ts', file: 'patterns.js' },
   'viewer-worker': { entry: 'src/worker/start-viewer-worker.ts', file: 'viewer-worker.js' },
   'device-worker': { entry: 'src/worker/start-device-worker.ts', file: 'device-worker.js' },

@@ -24,6 +24,7 @@ BUILT = (
     "client-js/dist/index.js",
     "server/static/client/sharelite.js",
     "server/static/client/patterns.js",
+    "server/static/client/assets.js",
     "server/static/console/index.html",
     "server/static/demo/index.html",
     "server/static/docs/index.html",

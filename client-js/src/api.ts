@@ -580,12 +580,15 @@ export interface OpenOptions<P = Registered> {
   wasmUrl?: string;
 }
 
-/** An edit on the device that the server has not accepted, or an unsaved draft, as plain JSON. */
+/** An edit on the device that the server has not accepted, an unsaved draft, or an asset that is not uploaded. */
 export interface UnsentEdit {
   /** The id of the project. */
   project: string;
+  /** Plain JSON. Empty for an asset. */
   mutation: RejectedEdit['mutation'];
-  /** Only if the server rejected the edit. */
+  /** Only for an asset: its id, and its files by path. */
+  asset?: { id: string; files: Record<string, Blob> };
+  /** Only if the server rejected the edit or the asset. */
   reason?: Rejection;
 }
 
@@ -594,7 +597,7 @@ export interface DeviceCopy {
   /** The edits that `delete` would discard. */
   readonly unsent: readonly UnsentEdit[];
   /**
-   * Deletes the projects and the edits. Windows that are still open continue in memory, and send their edits if they can.
+   * Deletes the projects, edits and files. Windows that are still open continue in memory, and send their edits if they can.
    * Rejects with StoreError `unavailable` if an unresponsive window still uses the copy.
    */
   delete(): Promise<void>;

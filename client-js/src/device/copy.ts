@@ -24,7 +24,8 @@ export async function deviceCopy(
 ): Promise<DeviceCopy> {
   const platform: DevicePlatform = createPlatform(overrides);
   // Loaded on demand, like in `openStore`.
-  const { channelOf, ownWorker, userOf } = await import('./device.js');
+  const { channelOf, copyName, ownWorker, userOf } = await import('./device.js');
+  const { deleteAssets, unsentAssets } = await import('../assets/stored-assets.js');
   const http = new Http(options, platform);
   const user = await userOf(options.device, http);
 
@@ -44,16 +45,20 @@ export async function deviceCopy(
   };
 
   const unsent: UnsentEdit[] = [];
-  for (const { folder, project } of await find())
+  for (const { folder, project } of await find()) {
     unsent.push(...unsentOf(project, (await ask({ type: 'find', user, folder }, 'found')).edits));
+    unsent.push(...(await unsentAssets(copyName(user, folder))));
+  }
   return {
     unsent,
     delete: async () => {
       let isComplete = true;
       for (const { folder } of await find()) {
-        const channel = channelOf(user, folder, platform);
+        const channel = channelOf(copyName(user, folder), platform);
         channel.postMessage({ type: 'delete copy' } satisfies WindowMessage);
         channel.close();
+        // First, because only the copy leads to them.
+        await deleteAssets(copyName(user, folder));
         if (!(await ask({ type: 'delete', user, folder }, 'deleted')).complete) isComplete = false;
       }
       if (!isComplete)

@@ -73,7 +73,8 @@ export async function openDevice(
     for (const { folder } of relatives)
       foreign.push(...(await inTime(askWorker(port, { type: 'find', user, folder }, 'found'))).edits.pushes);
     // Connected before the files are read, so that nothing is missed in between.
-    windows = new Windows(channelOf(user, identity.folder, platform), platform);
+    const name = copyName(user, identity.folder);
+    windows = new Windows(channelOf(name, platform), platform, name);
     const inbox = new Inbox<FromDeviceWorker>();
     const opened = listenToWorker(port, inbox);
     port.send({ type: 'open', user, identity });
@@ -337,13 +338,14 @@ async function checkProjectName(store: LiveStore, options: OpenOptions, http: Ht
   });
 }
 
+/** Names a copy among those of all users. */
+export function copyName(user: string, folder: string): string {
+  return JSON.stringify([FORMAT, user, folder]);
+}
+
 /** Connects the windows in which a user has opened a project. */
-export function channelOf(
-  user: string,
-  folder: string,
-  { channel = (name) => new BroadcastChannel(name) }: DevicePlatform,
-): Channel {
-  return channel(JSON.stringify([FORMAT, user, folder]));
+export function channelOf(copy: string, { channel = (name) => new BroadcastChannel(name) }: DevicePlatform): Channel {
+  return channel(copy);
 }
 
 export function ownWorker(): DeviceWorkerPort {

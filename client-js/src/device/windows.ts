@@ -50,6 +50,7 @@ export class Windows {
   constructor(
     private readonly channel: Channel,
     private readonly platform: DevicePlatform,
+    private readonly copy: string,
   ) {
     this.locks = new WindowLocks(platform.locks ?? globalThis.navigator?.locks);
     channel.onmessage = ({ data }) => this.inbox.add(data as WindowMessage);
@@ -74,6 +75,7 @@ export class Windows {
   ): WindowChannel {
     return {
       clients,
+      copy: this.copy,
       broadcast: (topic, data) => this.broadcast({ type: 'topic', topic, data }),
       listen: (topic, callback) => this.topics.add((name, data) => void (name === topic && callback(data))),
       get steps() {

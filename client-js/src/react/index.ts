@@ -1,5 +1,6 @@
 /** React hooks for a store (`hooks.ts`) and for lists of projects, and ready-made components. */
 export * from './hooks.js';
+export { useAsset } from './asset-hooks.js';
 export {
   useLinks,
   useMembers,

@@ -5,7 +5,9 @@ import type { Clients, ServerCommit } from '../core/core-types.js';
 import type { Drafts } from '../drafts/drafts.js';
 import { invalid } from '../errors.js';
 import type { Subscriptions } from '../reactive/subscriptions.js';
+import type { Http } from '../sync/http.js';
 import type { Outbox } from '../sync/outbox.js';
+import type { Platform } from '../sync/platform.js';
 import type { Timers } from '../sync/timers.js';
 import type { LoadedProject } from './loaded.js';
 import type { Rejected } from './rejected.js';
@@ -42,6 +44,10 @@ export interface PluginHost {
   // The plugins of this package also use the following parts, which may change in any release.
 
   /** @internal */
+  readonly http: Http;
+  /** @internal */
+  readonly platform: Platform;
+  /** @internal */
   readonly loaded: LoadedProject;
   /** @internal */
   readonly localDrafts: Drafts;
@@ -57,10 +63,15 @@ export interface PluginHost {
 export interface WindowChannel {
   /** The client ids of this user's windows. */
   readonly clients: Clients;
-  /** Sends a structured clone of the data to all other windows. The topics `drafts` and `undo` are taken. */
+  /** Sends a structured clone of the data to all other windows. The topics `assets`, `drafts` and `undo` are taken. */
   broadcast(topic: string, data: unknown): void;
   /** Calls back with each message of a topic that another window sends. */
   listen(topic: string, callback: (data: unknown) => void): Unsubscribe;
+  /**
+   * Names the copy on the device, and with it the user.
+   * @internal
+   */
+  readonly copy: string;
   /**
    * The undo steps that are stored on the device.
    * @internal
@@ -70,8 +81,8 @@ export interface WindowChannel {
   keepSteps(steps: string): void;
 }
 
-/** Marks the stores that `openStore` has opened. */
-export const PLUGIN_HOST = Symbol('sharelite: plugin host');
+/** Marks the stores that `openStore` has opened. Scripts that were bundled separately share it. */
+export const PLUGIN_HOST = Symbol.for('sharelite: plugin host');
 
 /** The plugin interface of a store. Throws StoreError for a store that `openStore` has not opened in this thread. */
 export function pluginHost<P>(store: Store<P>): PluginHost {
@@ -86,6 +97,7 @@ export function leafAt(store: Store, path: string): Leaf | undefined {
   return place?.kind === 'leaf' ? place.node : undefined;
 }
 
-function findHost(store: object): PluginHost | undefined {
+/** @internal */
+export function findHost(store: object): PluginHost | undefined {
   return (store as { [PLUGIN_HOST]?: PluginHost })[PLUGIN_HOST];
 }

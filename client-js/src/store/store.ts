@@ -80,7 +80,7 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
   readonly connection: ServerConnection;
   private readonly reloading: Reload;
   private readonly source: RowSource;
-  private readonly http: Http;
+  readonly http: Http;
   readonly outbox: Outbox;
   readonly platform: Platform;
   readonly channel: WindowChannel | undefined;

@@ -20,6 +20,8 @@ import type {
   Unsubscribe,
   Value,
 } from '../api.js';
+import type { AssetStatus } from '../assets/assets-api.js';
+import { assetSource } from '../bindings/asset-source.js';
 import { entryAt, writeInto } from '../bindings/entry.js';
 import { applySelection, type SelectionState } from '../bindings/selection.js';
 import {
@@ -114,6 +116,11 @@ export function selection<P = Registered>(
 
 /** The other clients, by client id. */
 export const peers = (store: Store): Readable<Presence['peers']> => readable(peersSource(store));
+
+/** The URL and state of the file that a reference names. Without a reference, the state is `missing`. */
+export function asset<P = Registered>(store: Store<P>, ref: string | null | undefined): Readable<AssetStatus> {
+  return readable(assetSource(store, ref));
+}
 
 /** The current contract. Changes after an upgrade. */
 export const contract = (store: Store): Readable<Store['contract']> => readable(contractSource(store));

@@ -229,7 +229,7 @@ const FAILOVER_CODES = new Set(['unreachable', 'unavailable']);
 
 const json = (response: Response): Promise<Json> => response.json() as Promise<Json>;
 
-async function readError(response: Response, what: string): Promise<StoreError> {
+export async function readError(response: Response, what: string): Promise<StoreError> {
   try {
     const { error, version } = (await response.json()) as { error: Json; version?: number };
     const { code, message, errors } = readRejection(error);

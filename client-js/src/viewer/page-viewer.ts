@@ -46,8 +46,8 @@ export class LazyViewer implements Viewer {
   constructor(
     public snapshot: Snapshot,
     private readonly calls: WorkerCalls,
-    private readonly source: SnapshotSource,
-    platform: Pick<ViewerInternals, 'timers' | 'sign'>,
+    readonly source: SnapshotSource,
+    readonly platform: Pick<ViewerInternals, 'timers' | 'sign'>,
     budget: Budget,
     private readonly openLive: (
       file: () => Promise<Uint8Array<ArrayBuffer>>,

@@ -21,10 +21,10 @@ export class ServerSource implements SnapshotSource {
   readonly etagIsHash = true;
 
   constructor(
-    private readonly base: string,
-    private readonly project: string,
-    private readonly fetch: Fetch,
-    private readonly token: Token,
+    readonly base: string,
+    readonly project: string,
+    readonly fetch: Fetch,
+    readonly token: Token,
   ) {}
 
   async newest(current: boolean): Promise<Snapshot> {
@@ -113,7 +113,8 @@ export class ServerSource implements SnapshotSource {
 
 export class FolderSource implements SnapshotSource {
   readonly etagIsHash = false;
-  private readonly url: string;
+  /** Of `latest.json`. */
+  readonly url: string;
 
   constructor(
     base: string,

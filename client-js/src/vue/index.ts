@@ -35,6 +35,8 @@ import type {
   UndoManager,
   Value,
 } from '../api.js';
+import type { AssetStatus } from '../assets/assets-api.js';
+import { assetSource } from '../bindings/asset-source.js';
 import { entryAt, writeInto } from '../bindings/entry.js';
 import { applySelection, LOADED, type SelectionState } from '../bindings/selection.js';
 import {
@@ -177,6 +179,12 @@ export function usePresence<T extends Tree = Tree>(): {
 } {
   const store = useStore();
   return { peers: useSource(() => peersSource(store)) as never, set: (state) => store.presence.set(state) };
+}
+
+/** The URL and state of the file that a reference names. Without a reference, the state is `missing`. */
+export function useAsset(ref: MaybeRefOrGetter<string | null | undefined>): Readonly<ShallowRef<AssetStatus>> {
+  const store = useStore();
+  return useSource(() => assetSource(store, toValue(ref)));
 }
 
 /** The current contract. Changes after an upgrade. */

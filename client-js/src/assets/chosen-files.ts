@@ -1,0 +1,72 @@
+/** Lists the files of everything that `add` accepts. The name of a single folder is left out of the paths. */
+import { invalid } from '../errors.js';
+import { unreadableFile } from './asset-content.js';
+import type { AssetInput } from './assets-api.js';
+import type { NamedBlob } from './manifest.js';
+
+/** TypeScript's DOM library does not declare that a folder can be listed. */
+type FolderHandle = FileSystemDirectoryHandle & { values(): AsyncIterable<FolderHandle | FileSystemFileHandle> };
+
+/** Rejects with StoreError. */
+export async function filesOf(input: AssetInput, name: string | undefined): Promise<NamedBlob[]> {
+  // Not `instanceof`, because files may come from another frame. In a map of paths, each of these would be a Blob.
+  const { size, slice, kind, dropEffect, length } = input as Record<string, unknown>;
+  if (typeof size === 'number' && typeof slice === 'function') {
+    const path = name ?? (input as Partial<File>).name;
+    if (path === undefined) throw invalid('a Blob has no name; pass the option `name`');
+    return [[path, input as Blob]];
+  }
+  if (kind === 'directory') return filesOfHandle(input as FolderHandle, '');
+  if (typeof dropEffect === 'string') return droppedFiles(input as DataTransfer);
+  if (typeof length === 'number') return listedFiles(Array.from(input as FileList));
+  return Symbol.iterator in input ? [...(input as Map<string, Blob>)] : Object.entries(input as Record<string, Blob>);
+}
+
+function listedFiles(files: readonly File[]): NamedBlob[] {
+  const named = files.map((file): NamedBlob => [file.webkitRelativePath || file.name, file]);
+  const folder = `${named[0]?.[0].split('/')[0]}/`;
+  if (!named.every(([path]) => path.startsWith(folder))) return named;
+  return named.map(([path, file]) => [path.slice(folder.length), file]);
+}
+
+async function droppedFiles({ items }: DataTransfer): Promise<NamedBlob[]> {
+  // The items are gone after the first `await`. Pasted images have no entry.
+  const dropped = Array.from(items)
+    .filter(({ kind }) => kind === 'file')
+    .map((item) => ({ entry: item.webkitGetAsEntry(), file: item.getAsFile() }));
+  const files: NamedBlob[] = [];
+  for (const { entry, file } of dropped) {
+    if (entry?.isDirectory) await addFolder(files, entry, dropped.length === 1 ? '' : `${entry.name}/`);
+    else if (file !== null) files.push([file.name, file]);
+  }
+  return files;
+}
+
+async function addFolder(files: NamedBlob[], folder: FileSystemEntry, prefix: string): Promise<void> {
+  const reader = (folder as FileSystemDirectoryEntry).createReader();
+  // Chromium returns at most 100 entries at a time.
+  for (;;) {
+    const entries = await new Promise<FileSystemEntry[]>((resolve, reject) =>
+      reader.readEntries(resolve, () => reject(unreadableFile(prefix || folder.name))),
+    );
+    if (entries.length === 0) return;
+    for (const entry of entries) {
+      const path = prefix + entry.name;
+      if (entry.isDirectory) await addFolder(files, entry, `${path}/`);
+      else files.push([path, await fileOfEntry(entry as FileSystemFileEntry, path)]);
+    }
+  }
+}
+
+function fileOfEntry(entry: FileSystemFileEntry, path: string): Promise<File> {
+  return new Promise((resolve, reject) => entry.file(resolve, () => reject(unreadableFile(path))));
+}
+
+async function filesOfHandle(folder: FolderHandle, prefix: string, files: NamedBlob[] = []): Promise<NamedBlob[]> {
+  for await (const handle of folder.values()) {
+    const path = prefix + handle.name;
+    if (handle.kind === 'directory') await filesOfHandle(handle, `${path}/`, files);
+    else files.push([path, await handle.getFile().catch(() => Promise.reject(unreadableFile(path)))]);
+  }
+  return files;
+}

@@ -1,0 +1,4 @@
+/** Entry point `sharelite/assets`: files and folders that belong to a project. */
+export type * from './assets-api.js';
+export { parseAssetRef } from './asset-ref.js';
+export { createAssets } from './assets.js';

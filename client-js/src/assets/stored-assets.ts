@@ -1,0 +1,136 @@
+/**
+ * The assets that wait on this device for their upload, in IndexedDB. The browser copies a Blob there without reading it
+ * into memory. Keys begin with the name of the copy on the device, which includes its user.
+ */
+import type { UnsentEdit } from '../api.js';
+import { FORMAT } from '../device/device-messages.js';
+import { AssetContent, type FileSizes } from './asset-content.js';
+import type { HashedAsset } from './manifest.js';
+
+const ASSETS = 'assets';
+/** Apart from the assets, because replacing a record would copy its bytes again. */
+const REJECTIONS = 'rejections';
+
+type Reason = { code: string; message: string };
+type Key = [copy: string, project: string, id: string];
+
+interface AssetRecord {
+  project: string;
+  id: string;
+  manifest: string;
+  bytes: Blob;
+}
+
+export interface StoredAsset extends HashedAsset {
+  project: string;
+  rejection: Reason | undefined;
+}
+
+/** The stored assets of one project in one copy. Changes reject if the browser denies storage, or the device is full. */
+export class StoredAssets {
+  constructor(
+    private readonly copy: string,
+    private readonly project: string,
+  ) {}
+
+  all(): Promise<StoredAsset[]> {
+    return read(this.copy, this.project);
+  }
+
+  async find(id: string): Promise<StoredAsset | undefined> {
+    return (await read(...this.key(id)))[0];
+  }
+
+  put({ id, manifest, content }: HashedAsset): Promise<void> {
+    const record: AssetRecord = { project: this.project, id, manifest, bytes: content.bytes };
+    return change((assets, rejections) => {
+      assets.put(record, this.key(id));
+      rejections.delete(this.key(id));
+    });
+  }
+
+  setRejection(id: string, reason: Reason | undefined): Promise<void> {
+    return change((assets, rejections) => {
+      rejections.delete(this.key(id));
+      // The copy may have been deleted meanwhile.
+      const counting = assets.count(this.key(id));
+      counting.onsuccess = () => counting.result > 0 && reason && rejections.put(reason, this.key(id));
+    });
+  }
+
+  delete(id: string): Promise<void> {
+    return remove(...this.key(id));
+  }
+
+  private key(id: string): Key {
+    return [this.copy, this.project, id];
+  }
+}
+
+/** The assets in a copy, for `DeviceCopy.unsent`. */
+export async function unsentAssets(copy: string): Promise<UnsentEdit[]> {
+  return (await read(copy)).map(({ project, id, content, rejection }) => ({
+    project,
+    mutation: {},
+    asset: { id, files: Object.fromEntries(content.paths.map((path) => [path, content.file(path)!])) },
+    ...(rejection && { reason: { ...rejection, errors: [] } }),
+  }));
+}
+
+export async function deleteAssets(copy: string): Promise<void> {
+  if ((await read(copy)).length > 0) await remove(copy);
+}
+
+/** Finds nothing if the browser has no IndexedDB or denies it. */
+async function read(...prefix: string[]): Promise<StoredAsset[]> {
+  const db = await open().catch(() => undefined);
+  if (db === undefined) return [];
+  const found: StoredAsset[] = [];
+  await transact(db, 'readonly', (assets, rejections) => {
+    const reading = assets.getAll(below(prefix));
+    reading.onsuccess = () => {
+      for (const { bytes, ...record } of reading.result as AssetRecord[]) {
+        const content = new AssetContent((JSON.parse(record.manifest) as { files: FileSizes }).files, bytes);
+        const reason = rejections.get([prefix[0]!, record.project, record.id]);
+        reason.onsuccess = () => found.push({ ...record, content, rejection: reason.result as Reason | undefined });
+      }
+    };
+  });
+  return found;
+}
+
+function remove(...prefix: string[]): Promise<void> {
+  return change((...stores) => stores.forEach((store) => void store.delete(below(prefix))));
+}
+
+type Action = (assets: IDBObjectStore, rejections: IDBObjectStore) => void;
+
+async function change(act: Action): Promise<void> {
+  return transact(await open(), 'readwrite', act);
+}
+
+/** Also closes the connection, so that none is left broken when the user clears the site's data. */
+function transact(db: IDBDatabase, mode: IDBTransactionMode, act: Action): Promise<void> {
+  return new Promise<void>((resolve, reject) => {
+    const transaction = db.transaction([ASSETS, REJECTIONS], mode, { durability: 'strict' });
+    // A full device is reported only at the end of the transaction.
+    transaction.oncomplete = () => resolve();
+    transaction.onabort = () => reject(transaction.error);
+    db.onclose = () => reject(new Error('the database was deleted'));
+    act(transaction.objectStore(ASSETS), transaction.objectStore(REJECTIONS));
+  }).finally(() => db.close());
+}
+
+function open(): Promise<IDBDatabase> {
+  return new Promise((resolve, reject) => {
+    const opening = indexedDB.open(`${FORMAT} assets`, 1);
+    opening.onupgradeneeded = () => [ASSETS, REJECTIONS].map((name) => opening.result.createObjectStore(name));
+    opening.onsuccess = () => resolve(opening.result);
+    opening.onerror = () => reject(opening.error);
+  });
+}
+
+/** Arrays are greater than all texts. */
+function below(prefix: string[]): IDBKeyRange {
+  return IDBKeyRange.bound(prefix, [...prefix, []]);
+}
