@@ -1,4 +1,4 @@
-# Three nodes at http://127.0.0.1:8081, 8082 and 8083, with a backup in an S3 store. See docs/deploy.md.
+# Three nodes at http://127.0.0.1:8081, 8082 and 8083, with their files and a backup in an S3 store. See docs/deploy.md.
 name: sharelite-cluster
 
 x-credentials: &credentials
@@ -16,6 +16,7 @@ x-node: &node
   <<: *sharelite
   environment:
     <<: *credentials
+    SHARELITE_ASSETS: s3://backups/files?endpoint=http://s3-store:8333&path-style=yes
     SHARELITE_BACKUP: s3://backups/sharelite?endpoint=http://s3-store:8333&path-style=yes
   depends_on:
     setup: { condition: service_completed_successfully }

@@ -13,6 +13,11 @@ origins: []
 # More options of `sharelite serve`.
 extraArgs: []
 
+assets:
+  # The bucket for the files of projects, such as s3://files/sharelite?region=eu-central-1. It uses the credentials
+  # of `backup`. If empty, a single server keeps files on its volume, and a cluster accepts none.
+  url: ""
+
 backup:
   # Such as s3://backups/sharelite?region=eu-central-1. Empty for no backup.
   url: ""

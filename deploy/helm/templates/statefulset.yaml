@@ -56,6 +56,9 @@ spec:
             {{- if $isCluster }}
             - --cluster=/nodes/$(POD_NAME).toml
             {{- end }}
+            {{- with .Values.assets.url }}
+            - {{ printf "--assets=%s" . | quote }}
+            {{- end }}
             {{- with .Values.backup.url }}
             - {{ printf "--backup=%s" . | quote }}
             {{- end }}
