@@ -169,7 +169,7 @@ class AssetCopies:
         size = pinned_bytes(copies.values())
         await assets.run(workspace, assets.require_free_space, size)
         async with assets.lock(workspace):
-            self._catalog.quotas.require_bytes(workspace, size)
+            self._catalog.quotas.admit_assets(workspace, size)
             await self._put_pins(workspace, list(copies.values()))
             await assets.unpin(workspace, [])
         await _for_each(copy, copies)

@@ -315,8 +315,8 @@ class AssetService:
             raise TooManyAssets(limits.assets)
         if totals["bytes"] + pin.size > limits.project_assets:
             raise TooLarge("with this asset, the project", totals["bytes"] + pin.size, limits.project_assets)
-        self._catalog.quotas.require_bytes(project.workspace, pin.size)
         await self.run(project.workspace, self.require_free_space, 0)
+        self._catalog.quotas.admit_assets(project.workspace, pin.size)
         return totals
 
     def require_free_space(self, size: int) -> None:

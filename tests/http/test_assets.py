@@ -173,6 +173,19 @@ def test_assets_count_towards_the_quota_until_they_are_removed(server: ServerThr
     assert assets.missing(second) == [0, 1, 2]
 
 
+def test_removing_assets_does_not_make_room_without_end(server: ServerThread) -> None:  # J18
+    assets = new_project(server, "rob:rotating:owner")
+    Caller(server, "root").do("PATCH", "workspaces/rotating", {"quotas": {"bytes": 9 * PIECE // 4}})
+    asset = AssetFiles({"cloud": CLOUD})
+    for _ in range(4):
+        assets.missing(asset)
+        assets.remove(asset)
+
+    error = assets.put_manifest(asset).json()["error"]
+
+    assert error["code"] == "over_quota" and "per day" in error["message"]
+
+
 def test_lists_have_pages_and_leave_out_unknown_ids(assets: ProjectAssets) -> None:
     ids = sorted(assets.add({"a": bytes([number])}).id for number in range(3))
 

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
-from ...common.errors import OverQuota, RateLimited
+from ...common.errors import OverQuota, RateLimited, Unavailable
 from ...common.model import Change, Operation
 from ...common.names import DEFAULT_WORKSPACE
 from ...config import KIB, Limits
@@ -35,6 +35,18 @@ ASSET_TOTAL = (
 #: small part of the time, however large the workspace is.
 STALE_SECONDS = 0.0001
 FREE_SPACE = "delete projects, drop history or prune assets"
+#: How often a workspace can fill its quota with assets in one day. Removed ones free the quota at once, but stay in the
+#: store for hours, and adding their manifest again keeps them.
+DAILY_ASSET_QUOTAS = 4
+DAY_SECONDS = 86_400
+
+
+class TooManyNewAssets(Unavailable):
+    code = "over_quota"
+
+    def __init__(self, quota: int) -> None:
+        super().__init__(f"a workspace can add {DAILY_ASSET_QUOTAS * quota:,} bytes of assets per day", 3600.0)
+        self.message = f"{self.why}, including removed ones; try again later, or ask the operator for a higher quota"
 
 
 class Quotas(Struct, frozen=True):
@@ -78,6 +90,7 @@ class WorkspaceQuotas:
         self._connections = Counter[tuple[str, bool]]()
         rate = limits.catalog_changes
         self._changes = None if rate is None else RateLimiter(rate, limits.catalog_changes_burst)
+        self._new_assets = RateLimiter(1, DAY_SECONDS)
         open_projects = limits.quota_open_projects
         if open_projects is not None:  # it must leave room for others on a server with few open projects, too
             open_projects = min(open_projects, part_of(limits.open_projects, "", limits.workspace_share))
@@ -139,6 +152,14 @@ class WorkspaceQuotas:
         quota = self.of(workspace).bytes
         if quota is not None and (used := self.used_bytes(workspace)) + max(size, 1) > quota:
             raise OverQuota("bytes", used, quota, f"this needs {size:,} more: " * bool(size) + FREE_SPACE)
+
+    def admit_assets(self, workspace: str, size: int) -> None:
+        """Call this on the leader before assets are added. Raises OverQuota, TooManyNewAssets."""
+        self.require_bytes(workspace, size)
+        if (quota := self.of(workspace).bytes) is not None:
+            part = size / (DAILY_ASSET_QUOTAS * quota)
+            if not self._new_assets.spend(workspace, time.monotonic(), part * DAY_SECONDS):
+                raise TooManyNewAssets(quota)
 
     def set_upload(self, workspace: str, id: str, upload: Upload | None) -> None:
         """Count an import as a project of its size, or stop counting it."""
