@@ -27,7 +27,7 @@ LIFE_SECONDS = 600
 STEP_SECONDS = 300
 #: A URL outlives its token by at least this long, rounded up to the same step, so that a client has time to use it.
 TOKEN_GRACE_SECONDS = 60
-#: The URL of an asset is valid for one to two days, whatever the token. A new URL empties caches and reloads scenes.
+#: The URL of an asset is valid for one to two days, also beyond its token: a new one empties caches.
 ASSET_STEP_SECONDS = 86_400
 MAX_LENGTH = 128
 
