@@ -333,6 +333,7 @@ class Sharelite(Starlette):
         backend = Backend(services, sockets, settings)
         catalog.on_access_change += [sockets.update_rights, backend.sql_sockets.update_rights, services.update_rights]
         catalog.on_fork.append(services.asset_copies.fork)
+        catalog.on_drop.append(services.asset_pruning.note_dropped)
         catalog.on_stop.append(backend.on_project_stopped)
         catalog.on_withdraw.append(backend.disconnect)
         node.links.handle(SqlForLeader, partial(answer_follower, services))
@@ -349,7 +350,7 @@ class Sharelite(Starlette):
         jobs.append(UsageMeter(catalog))
         if backup is not None:
             jobs += [backup.scheduler, backup.assets]
-        jobs.append(services.workspace_deletion)
+        jobs += [services.asset_collection, services.workspace_deletion]
         for job in jobs:
             job.start()
             stack.push_async_callback(job.close)
@@ -365,7 +366,7 @@ class Sharelite(Starlette):
         store = AssetStore(await asyncio.to_thread(open_store, address, settings.limits.asset_bucket_seconds))
         data_disk = settings.data if shares_disk(address, settings.data) else None
         is_backup = settings.backup is not None and is_same_store(address, settings.backup)
-        return AssetService(catalog, store, threads, settings.limits, data_disk, is_backup)
+        return AssetService(catalog, store, threads, settings.limits, data_disk, is_backup, settings.backup_policy.days)
 
     def _backup(self, address: str, node: Node, assets: AssetService) -> Backup:
         catalog = node.catalog

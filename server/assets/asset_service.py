@@ -118,8 +118,8 @@ class _Recent(Generic[T]):
 
 class AssetService:
     """`store` is None in a cluster without a shared one. `data_disk`: a path on the disk of the data directory, if the
-    store is on that disk too. `is_backup`: the store is also the server's backup, so it keeps removed assets for a
-    while. Methods raise Unavailable while the store cannot be used."""
+    store is on that disk too. `is_backup`: the store is also the server's backup, so it keeps removed assets for
+    `backup_days`. Methods raise Unavailable while the store cannot be used."""
 
     def __init__(
         self,
@@ -129,8 +129,10 @@ class AssetService:
         limits: Limits,
         data_disk: Path | None,
         is_backup: bool = False,
+        backup_days: float = 0.0,
     ) -> None:
         self.is_backup = is_backup
+        self.backup_days = backup_days
         self._catalog = catalog
         self._store = store
         self._threads = SharedThreads(threads, ASSET_THREADS, limits.workspace_share)
@@ -148,6 +150,8 @@ class AssetService:
         self._paused_until: dict[str, float] = {}
         self._receiving = Counter[str]()
         self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+        #: Held while bytes are deleted. Hold it, inside `lock`, to pin an asset that has no pin and whose home is gone.
+        self.deletion_lock = asyncio.Lock()
         #: Called on the leader with the id of a project whose pins have changed, or whose upload was confirmed.
         self.on_change: list[Callable[[str], None]] = []
 
@@ -215,8 +219,8 @@ class AssetService:
             unsized = [pin for pin in kept if not pin.size and pin.folder in sizes]
             sized = [replace(pin, size=sizes[pin.folder]) for pin in unsized]
             list(in_parallel(store.put_pin, sized))
-            list(in_parallel(store.put_removed_pin, pins if self.is_backup else ()))
-            list(in_parallel(store.delete_pin, [*unsized, *pins]))
+            list(in_parallel(store.delete_pin, unsized))
+            self.delete_pins(pins)
             return pinned_bytes([*kept, *sized])
 
         try:
@@ -224,6 +228,11 @@ class AssetService:
         finally:
             self.report_changed_pins(pins)
         await self._record_usage(workspace, total)
+
+    def delete_pins(self, pins: Collection[Pin]) -> None:
+        """The blocking part of `unpin`. It is sufficient for a workspace that no longer exists."""
+        list(in_parallel(self.store.put_removed_pin, pins if self.is_backup else ()))
+        list(in_parallel(self.store.delete_pin, pins))
 
     def report_changed_pins(self, pins: Collection[Pin]) -> None:
         """Call this after writing or deleting pins in the store."""
@@ -291,6 +300,8 @@ class AssetService:
         missing = await self.run(workspace, store.missing, pin, manifest)
         if missing:
             self._ready.discard(pin.folder)
+        else:
+            await self.run(workspace, store.mark_complete, pin)
         self._report_change(project.id)
         return missing
 

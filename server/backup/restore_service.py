@@ -164,7 +164,8 @@ class RestoreService:
         if not stored and not assets.has_store:
             return restored
         copies = {self._pin_for(target, pin): pin for pin in stored}
-        async with assets.lock(target.workspace):  # pins come first, so that the bytes are not collected
+        # Pins come first, so that the bytes are not collected.
+        async with assets.lock(target.workspace), assets.deletion_lock:
             folders = {pin.folder for pin in await self._put_pins(index.id, target, list(copies))}
         copies = {pin: original for pin, original in copies.items() if pin.folder in folders}
         incomplete = set(await self.source.restore_assets(assets.store.objects.address, copies)) if copies else set()

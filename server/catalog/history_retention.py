@@ -125,7 +125,8 @@ class HistoryRetention(LogFollower):
         """The version that was current when the period began is kept, so that every time since then can be restored."""
         if (period := self._period(project.id)) is not None:
             version = await project.readers.log(partial(version_at, at=int(now() - period)))
-            await project.history.drop(min(version, project.version))
+            listeners = () if project.id == CATALOG_ID else self._catalog.on_drop
+            await project.history.drop(min(version, project.version), listeners)
             logger.info("expired history dropped", extra={"project": project.id, "version": version})
 
     def _period(self, project: str) -> float | None:

@@ -7,12 +7,14 @@ import hashlib
 import logging
 import time
 from collections.abc import Awaitable, Callable, Sequence
+from math import inf
 from typing import Literal, NamedTuple
 from urllib.parse import quote
 
 import msgspec
 from msgspec import Struct
 
+from ..assets.asset_pruning import DAY_SECONDS
 from ..assets.asset_service import AssetState
 from ..assets.visible_assets import AssetSearch, find_visible_assets
 from ..catalog.catalog_records import ProjectRecord
@@ -66,6 +68,20 @@ class AssetPage(Struct):
 
     assets: list[AssetInfo]
     next: str | None = None
+
+
+class PrunedAsset(Struct):
+    """`size`: bytes of its files and its manifest."""
+
+    id: str
+    size: int
+
+
+class PrunedAssets(Struct):
+    """`bytes`: the sum of their sizes. Those that a fork keeps still count for the workspace."""
+
+    removed: list[PrunedAsset]
+    bytes: int
 
 
 class AssetFile(NamedTuple):
@@ -238,6 +254,25 @@ class AssetAccess:
                 raise NotFound("asset", id)
             await self._assets.unpin(self._workspace, pins)
         logger.info("asset removed", extra=access.log_fields(asset=id))
+
+    async def prune(self, before: int | str | None, keep_days: float, dry_run: bool) -> PrunedAssets:
+        """Remove the assets that are not needed from a version on, given by number or name; None keeps all versions.
+        Raises as `AssetPruning.prune` and `History.resolve_version`."""
+        access = self._access
+        services = access.services
+        added_before = time.time() - keep_days * DAY_SECONDS if keep_days else inf  # the store's clock may be ahead
+        async with access.hold(ProjectAction.REMOVE_ASSETS) as project:
+            first = project.history.first_version
+            if isinstance(before, str) or (before is not None and before > first):
+                first = await project.history.resolve_version(before)
+            await services.texts.flush(project)
+            check_access = access.checker(ProjectAction.REMOVE_ASSETS)
+            pins = await services.asset_pruning.prune(
+                project, first, added_before, dry_run=dry_run, check_access=check_access
+            )
+        if pins and not dry_run:
+            logger.info("assets pruned", extra=access.log_fields(assets=len(pins)))
+        return PrunedAssets([PrunedAsset(pin.id, pin.size) for pin in pins], sum(pin.size for pin in pins))
 
     async def file(self, id: str, path: str) -> AssetFile:
         """Raises NotFound."""

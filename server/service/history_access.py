@@ -135,7 +135,7 @@ class HistoryAccess:
     async def drop(self, before: int | str) -> RemainingHistory:
         """Drop all versions before a version, given by number or name."""
         async with self._access.hold(ProjectAction.DROP_HISTORY) as project:
-            await project.history.drop(before)
+            await project.history.drop(before, self._access.services.catalog.on_drop)
             first = project.history.first_version
         logger.info("history dropped", extra=self._access.log_fields(version=first))
         return RemainingHistory(first)

@@ -7,7 +7,9 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import NamedTuple
 
+from ..assets.asset_collection import AssetCollection
 from ..assets.asset_copies import AssetCopies
+from ..assets.asset_pruning import AssetPruning
 from ..assets.asset_service import AssetService
 from ..backup.asset_backup import AssetBackup
 from ..backup.backup_scheduler import BackupScheduler
@@ -65,6 +67,8 @@ class Services:
         self.scope_files = scope_files
         self.assets = assets
         self.asset_copies = AssetCopies(catalog, assets, limits)
+        self.asset_pruning = AssetPruning(catalog, assets, self.asset_copies.copied_versions)
+        self.asset_collection = AssetCollection(catalog, assets, self.asset_pruning)
         self.texts = texts
         self.backup = backup
         self.webhooks = webhooks

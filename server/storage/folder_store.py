@@ -7,6 +7,7 @@ import re
 import secrets
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 from ..platforms import system
@@ -17,6 +18,7 @@ NAME = re.compile(r"[A-Za-z0-9][\w.-]*(/[A-Za-z0-9][\w.-]*)*\Z", re.ASCII)
 #: Folder for incomplete writes, and the age in seconds at which leftovers of killed processes are removed.
 UNFINISHED = ".unfinished"
 UNFINISHED_SECONDS = 86_400.0
+MOVE_ATTEMPTS = 10
 
 
 def open_store(address: str, timeout: float | None = None) -> ObjectStore:
@@ -79,18 +81,27 @@ class FolderStore:
         path = self._path(name)
         temporary = self._folder / UNFINISHED / secrets.token_hex(16)
         try:
-            self._files.make_folder(path.parent)
             self._files.make_folder(temporary.parent)
             try:
                 self._files.create(temporary, content)
                 self._files.sync(temporary)
-                with system.replacing(path):
-                    self._files.move(temporary, path)
+                self._move(temporary, path)
             except BaseException:
                 temporary.unlink(missing_ok=True)
                 raise
         except OSError as problem:
             raise self._error(problem) from problem
+
+    def _move(self, temporary: Path, path: Path) -> None:
+        """`delete` removes empty folders, also the one that was just created here."""
+        for remaining in reversed(range(MOVE_ATTEMPTS)):
+            try:
+                self._files.make_folder(path.parent)
+                with system.replacing(path):
+                    return self._files.move(temporary, path)
+            except (FileNotFoundError, FileExistsError):
+                if not remaining:
+                    raise
 
     def stat(self, name: str) -> StoredObject | None:
         try:
@@ -119,6 +130,9 @@ class FolderStore:
                 path.unlink(missing_ok=True)
         except OSError as problem:
             raise self._error(problem) from problem
+        with suppress(OSError):  # a folder is not empty
+            for folder in path.parents[: name.count("/") - 1] if "/" in name else ():
+                folder.rmdir()
 
     def _path(self, name: str) -> Path:
         if not NAME.match(name):

@@ -101,7 +101,7 @@ class ObjectStore(Protocol):
         """Return size and time of an object without its content. None if it does not exist."""
 
     def names(self, prefix: str) -> Iterator[StoredObject]:
-        """List objects by name prefix, in any order. Expensive for large prefixes."""
+        """List objects by name prefix, folder by folder. Expensive for large prefixes."""
 
     def delete(self, name: str) -> None:
         """Delete an object, if it exists."""

@@ -181,6 +181,7 @@ TABLE = [
     Case("401  401  ok   404  404  ok   ok   --   ok   ok   ok   ok   ok   ok   ok", f"GET {P}/assets?ids={{asset}}"),
     Case("401  401  ok   404  404  ok   ok   404  ok   ok   ok   ok   ok   ok   ok", f"GET {P}/assets/{{asset}}"),
     Case("401  401  401  404  404  403  403  403  403  ok   403  ok   403  403  ok", f"DELETE {P}/assets/{{asset}}"),
+    Case("401  401  401  404  404  403  403  403  403  ok   403  ok   403  403  ok", f"POST {P}/assets/prune", {}),
     Case("403  403  ok   403  403  403  403  403  403  403  403  403  403  403  403",
          "GET /v1/assets/{project}/-/{asset}/plan.txt"),
     Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok",

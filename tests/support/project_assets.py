@@ -79,6 +79,12 @@ class ProjectAssets:
         body = {"from": other.project, **members}
         return self.http.post(f"/v1/projects/{self.project}/merge", json=body, headers=self.headers)
 
+    def prune(self, **members: Any) -> set[str]:
+        """Prune, also recent assets unless `keep_days` is given. Returns the removed ids."""
+        response = self.http.post(f"{self.path}/prune", json={"keep_days": 0, **members}, headers=self.headers)
+        assert response.status_code == 200, response.text
+        return {asset["id"] for asset in response.json()["removed"]}
+
     def ids(self) -> set[str]:
         """The ids of all assets, ready or not."""
         ids: set[str] = set()

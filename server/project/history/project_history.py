@@ -61,6 +61,8 @@ T = TypeVar("T")
 
 #: Seconds for which a comparison is cached, so that a client can fetch it page by page.
 CACHE_SECONDS = 30.0
+#: Awaited with the first version that will remain. If it raises, nothing is dropped.
+OnDrop = Callable[["Project", int], Awaitable[None]]
 #: Returns the named version to write, given the existing ones, the log position and the time.
 NamedVersionFactory = Callable[[Sequence[NamedVersion], LogPosition, int], NamedVersion]
 
@@ -137,7 +139,7 @@ class History:
             raise HistoryDropped(self.dropped_version)
 
     @uncancelled
-    async def drop(self, before: int | str) -> None:
+    async def drop(self, before: int | str, listeners: Sequence[OnDrop] = ()) -> None:
         """Drop all versions before a version or named version; `erase_dropped` then removes them from the files of each
         node. Dropping them again changes nothing. Raises what `resolve_version` raises, NotProcessed."""
         project = self._project
@@ -146,6 +148,8 @@ class History:
         version = await self.resolve_version(before)
         if await project.readers.log(last_lost_entry):  # raises unless the version can become the base
             await self.snapshot(version)
+        for listener in listeners:
+            await listener(project, version)
         async with project.exclusive():
             await project.append_entry(partial(self._pipeline.drop_history, version))
             project.feed.drop(self.dropped_version)

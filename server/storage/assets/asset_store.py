@@ -3,6 +3,8 @@
     assets/<home>/<id>/manifest, 0, 1, ...          home: the project that received the upload
     pins/<workspace>/<project>/<id>.<home>.<size>   empty; workspace: the SHA-256 of its name
     removed-pins/<the same>                         in a backup: keeps the bytes of a removed pin for some days
+    unpinned/<home>/<id>                            empty; the last collection found no pin for these bytes
+    dropped/<project>/<id>                          empty; a version that was dropped referred to this asset
 
 A *pin* is the right of a project to read an asset. It is written before the bytes, so bytes without a pin are garbage.
 Uploads are never shared between projects by their id; otherwise an id would reveal and grant something.
@@ -13,6 +15,7 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Iterable, Iterator
+from itertools import groupby
 
 from msgspec import Struct
 
@@ -22,6 +25,8 @@ from .asset_manifest import PIECE_BYTES, AssetInvalid, AssetManifest, load_manif
 
 ASSETS = "assets/"
 PINS = "pins/"
+UNPINNED = "unpinned/"
+DROPPED = "dropped/"
 REMOVED_PINS = "removed-pins/"
 MANIFEST = "manifest"
 #: An empty object that tells an asset that has lost a piece from an upload that was abandoned.
@@ -29,6 +34,8 @@ COMPLETE = "complete"
 #: Where the store is in a data directory, unless it has an address of its own.
 DEFAULT_FOLDER = "assets"
 PIN_NAME = re.compile(r"(?:removed-)?pins/([0-9a-f]{64})/([0-9a-f]{32})/([0-9a-f]{64})\.([0-9a-f]{32})\.([0-9]{1,19})")
+#: The name of a folder of `ASSETS`, or of an object of `UNPINNED` or `DROPPED`.
+PROJECT_AND_ID = re.compile(r"[a-z]+/([0-9a-f]{32})/([0-9a-f]{64})")
 
 
 class Pin(Struct, frozen=True):
@@ -54,6 +61,15 @@ class Pin(Struct, frozen=True):
     def folder(self) -> str:
         """The prefix of the asset's objects. Pins with the same folder share their bytes."""
         return f"{ASSETS}{self.home}/{self.id}/"
+
+
+class AssetFolder(Struct, frozen=True):
+    """The objects of one asset. `pin` has only `id` and `home`. `written`: the time of the newest object."""
+
+    pin: Pin
+    written: float
+    has_manifest: bool
+    was_complete: bool
 
 
 def workspace_key(workspace: str) -> str:
@@ -93,6 +109,11 @@ class AssetStore:
         for stored in self.objects.names(prefix):
             if match := PIN_NAME.fullmatch(stored.name):
                 yield Pin(match[1], match[2], match[3], match[4], int(match[5]), stored.at)
+
+    def pins_of_workspaces(self, key_prefix: str) -> Iterator[Pin]:
+        """The pins of the workspaces whose keys begin like this, and then their removed pins."""
+        for folder in (PINS, REMOVED_PINS):
+            yield from self._pins(folder + key_prefix, "", "", "")
 
     def put_pin(self, pin: Pin) -> None:
         self.objects.put(pin.name, b"")
@@ -142,6 +163,42 @@ class AssetStore:
         if len(content) != length:
             raise Damaged(f"piece {number} of asset {pin.id}", "is too short; add the same files again")
         return content
+
+    # Garbage collection
+
+    def folders(self, prefix: str = ASSETS) -> Iterator[AssetFolder]:
+        for folder, objects in groupby(self.objects.names(prefix), lambda stored: stored.name.rpartition("/")[0]):
+            if match := PROJECT_AND_ID.fullmatch(folder):
+                times = {stored.name.rpartition("/")[2]: stored.at for stored in objects}
+                pin = Pin("", "", match[2], match[1], 0)
+                yield AssetFolder(pin, max(times.values()), MANIFEST in times, COMPLETE in times)
+
+    def unpinned(self) -> Iterator[Pin]:
+        """The assets that were found without a pin, with `id`, `home`, and the time as `at`."""
+        return (Pin("", "", id, home, 0, at) for home, id, at in self._notes(UNPINNED))
+
+    def put_unpinned(self, pin: Pin) -> None:
+        """An earlier time stays."""
+        if self.objects.stat(name := f"{UNPINNED}{pin.home}/{pin.id}") is None:
+            self.objects.put(name, b"")
+
+    def delete_unpinned(self, pin: Pin) -> None:
+        self.objects.delete(f"{UNPINNED}{pin.home}/{pin.id}")
+
+    def dropped(self) -> Iterator[tuple[str, str, float]]:
+        """The project, the id and the time of each note."""
+        return self._notes(DROPPED)
+
+    def put_dropped(self, project: str, id: str) -> None:
+        self.objects.put(f"{DROPPED}{project}/{id}", b"")
+
+    def delete_dropped(self, project: str, id: str) -> None:
+        self.objects.delete(f"{DROPPED}{project}/{id}")
+
+    def _notes(self, prefix: str) -> Iterator[tuple[str, str, float]]:
+        for stored in self.objects.names(prefix):
+            if match := PROJECT_AND_ID.fullmatch(stored.name):
+                yield match[1], match[2], stored.at
 
 
 def load_stored_manifest(pin: Pin, encoded: bytes) -> AssetManifest:

@@ -11,17 +11,18 @@ from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
 from ....access.auth import rate_limit_key
+from ....assets.asset_pruning import KEEP_DAYS
 from ....common.errors import BadRequest, ShareliteError, Unavailable
 from ....config import KIB
 from ....processes.budget import FREE_BYTES
-from ....service.asset_access import AssetAccess, AssetFile, AssetInfo, AssetPage
+from ....service.asset_access import AssetAccess, AssetFile, AssetInfo, AssetPage, PrunedAssets
 from ....service.download_access import SignedAccess
 from ....service.permissions import ProjectAction
 from ....storage.assets.asset_manifest import MAX_MANIFEST_BYTES, PIECE_BYTES
 from ....storage.snapshots.byte_ranges import RangeResponse, evaluate, range_headers
 from ..api_route import PROJECT, ProjectCall, RouteList
 from ..range_responses import IDENTITY_ENCODING, MAX_AGE, range_error, send_pieces
-from ..request_body import BinaryBody
+from ..request_body import BinaryBody, Version
 
 ASSET = PROJECT + "/assets/{asset}"
 BINARY = "application/octet-stream"
@@ -66,6 +67,15 @@ class AssetQuery(Struct):
     ids: str | None = None
     after: str = ""
     limit: Annotated[int, Meta(ge=1, le=MAX_IDS)] = MAX_IDS
+
+
+class PruneRequest(Struct, forbid_unknown_fields=True):
+    """`before`: the oldest version that keeps its assets, as a number or a name; without it, all versions do.
+    `keep_days`: assets that were added or copied within this time stay too."""
+
+    before: Version | Annotated[str, Meta(min_length=1, max_length=1000)] | None = None
+    keep_days: Annotated[float, Meta(ge=0, le=100_000)] = KEEP_DAYS
+    dry_run: bool = False
 
 
 @routes.put(ASSET, ProjectAction.ADD_ASSETS)
@@ -120,6 +130,16 @@ async def get_asset(call: ProjectCall) -> AssetInfo:
 async def delete_asset(call: ProjectCall) -> None:
     """Remove an asset from all versions of this project. Rows that refer to it stay, and forks keep it."""
     await call.assets.remove(call.request.path_params["asset"])
+
+
+@routes.post(PROJECT + "/assets/prune", ProjectAction.REMOVE_ASSETS)
+async def prune_assets(call: ProjectCall, body: PruneRequest) -> PrunedAssets:
+    """Remove the assets that no kept version refers to, or report what that would do.
+
+    The current rows, `meta` and named versions always keep theirs, and so do forks. The quota is freed at once, and the
+    space in the store within 12 hours. A store that is also the backup keeps the bytes for the backup's period first.
+    """
+    return await call.assets.prune(body.before, body.keep_days, body.dry_run)
 
 
 @routes.get("/v1/assets/{project}/{signature}/{asset}/{path:path}", ProjectAction.READ_ASSET)

@@ -145,7 +145,8 @@ async def list_history(call: ProjectCall, query: HistoryQuery) -> Page:
 async def drop_history(call: ProjectCall, query: DropQuery) -> RemainingHistory:
     """Drop all versions before a version, for good.
 
-    The rows and the id of the project stay.
+    The rows and the id of the project stay. Assets that only the dropped versions refer to are removed within a day,
+    but not before they are 30 days old.
     """
     return await call.history.drop(int(query.before) if _is_number(query.before) else query.before)
 
