@@ -1,14 +1,14 @@
 """Gives forks and merges the assets of their rows, before they become visible (SPEC J25). Leader's event loop.
 
 Within a workspace only pins are copied. A pin never leaves its workspace, so a fork in another one gets the bytes. The
-store is not used unless something refers to an asset.
+store may be unreachable unless something refers to an asset.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Container, Iterable, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, suppress
 from functools import partial
 from itertools import chain
 
@@ -18,7 +18,7 @@ from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ProjectRecord
 from ..common.errors import Damaged, TooLarge, Unavailable
 from ..common.model import Value
-from ..config import Limits
+from ..config import MIB, Limits
 from ..processes.budget import SharedSlots
 from ..project.history.asset_references import ids_in_database, ids_in_value
 from ..project.project import Project
@@ -32,6 +32,8 @@ MAX_PLACEHOLDERS = 256
 #: Pieces that all copies between workspaces have in memory, and the assets that one copy works on at the same time.
 COPIED_PIECES = 8
 COPIED_ASSETS = 4
+#: Searching this many bytes of rows takes about as long as a request to a bucket.
+LARGE_PROJECT_BYTES = 2 * MIB
 
 
 class AssetCopies:
@@ -62,9 +64,10 @@ class AssetCopies:
         if not self._assets.has_store:
             return
         read = partial(origin.history.read_version, version)
-        if not any(ids_in_value(target.meta)) and not await read(lambda rows: any(ids_in_database(rows))):
-            return
         source = self._catalog.projects.get(origin.id)
+        only = await self._searched_columns(origin, source)
+        if not any(ids_in_value(target.meta)) and not await read(lambda rows: any(ids_in_database(rows, only))):
+            return
         pinned = await self._source_pins(source)
         # The caller chooses `meta`, and must not get placeholders for what the origin may receive later.
         inherited = set(ids_in_value(source.meta))
@@ -74,6 +77,16 @@ class AssetCopies:
             await self._copy_pins(source, target, ids)
         else:
             await self._copy_bytes(source, target, [pinned[id] for id in ids if id in pinned])
+
+    async def _searched_columns(self, origin: Project, source: ProjectRecord) -> set[tuple[str, str]] | None:
+        """None for all. A fork reads no rows otherwise, so a large project without assets is searched only where it
+        expects some."""
+        if origin.summary.size > LARGE_PROJECT_BYTES:
+            with suppress(Unavailable):  # the rows tell whether the store is needed
+                if not await self._source_pins(source):
+                    found = origin.contract.asset_columns
+                    return {(table, column.name) for table, columns in found.items() for column in columns}
+        return None
 
     @asynccontextmanager
     async def merging(self, origin: str, project: str, values: Collection[Value]) -> AsyncIterator[None]:

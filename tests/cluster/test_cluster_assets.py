@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.asset_collection import collect_assets
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
 from tests.support.markers import files_with
 from tests.support.memory_cluster import MemoryCluster
@@ -132,3 +133,23 @@ def test_nodes_with_different_stores_refuse_uploads(tmp_path: Path) -> None:  # 
             a.set_layer("l", asset.ref)
         finally:
             cluster.stop()
+
+
+def test_forks_merges_and_deletions_through_followers_keep_and_free_assets(
+    cluster: InProcessCluster,
+) -> None:  # J25, J27
+    a, b, _ = new_project(cluster, "eva:forks:owner")
+    fork = b.fork()
+    asset = fork.add({"a.txt": b"a"})
+    fork.set_layer("l", asset.ref)
+    b.merge(fork).raise_for_status()
+    owner = Caller(cluster["c"], "eva:forks:owner")
+    folder = Path(str(cluster["a"].app.settings.assets), "assets", fork.project)
+
+    owner.do("DELETE", f"projects/{fork.project}")
+    collect_assets(cluster["a"])
+    assert a.download(asset) == asset.files
+
+    assert b.prune(before=b.set_layer("l", None)) == {asset.id}
+    collect_assets(cluster["a"])
+    assert not folder.exists()

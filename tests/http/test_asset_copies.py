@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from sharelite.assets.asset_copies import MAX_PLACEHOLDERS
+from sharelite.assets.asset_copies import LARGE_PROJECT_BYTES, MAX_PLACEHOLDERS
 from sharelite.config import Limits
 from tests.support.project_assets import LAYERS, PIECE, AssetFiles, ProjectAssets
 from tests.support.server_thread import ServerThread
@@ -72,6 +72,19 @@ def test_forks_of_forks_get_an_asset_that_arrives_later(origin: ProjectAssets, u
     (origin, fork)[uploader].add(PLAN)
 
     assert fork.download(PLAN) == second.download(PLAN) == PLAN.files
+
+
+def test_a_large_project_is_searched_before_and_after_its_first_upload(origin: ProjectAssets) -> None:  # J25
+    origin.set_layer("large", "x" * LARGE_PROJECT_BYTES)
+    origin.set_layer("l", PLAN.ref)
+    origin.set_layer(MESH.ref, None)
+
+    early = origin.fork()
+    origin.add(PLAN)
+    origin.add(MESH)
+
+    assert early.download(PLAN) == PLAN.files
+    assert origin.fork().ids() == {PLAN.id, MESH.id}
 
 
 def test_a_fork_does_not_bring_a_removed_asset_back(origin: ProjectAssets) -> None:  # J23

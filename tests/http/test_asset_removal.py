@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import closing
+import asyncio
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 import pytest
 
+from sharelite.assets.asset_service import AssetService
 from sharelite.storage.assets.asset_store import AssetStore, workspace_key
 from sharelite.storage.files import Files
 from sharelite.storage.folder_store import FolderStore
 from tests.support.asset_collection import collect_assets
 from tests.support.project_assets import PIECE, AssetFiles, ProjectAssets
-from tests.support.server_thread import ServerThread
+from tests.support.server_thread import TIMEOUT, ServerThread
 from tests.support.waiting import wait_for
 
 PLAN, MESH, PHOTO, UNUSED = (AssetFiles({name: name.encode()}) for name in ("plan", "mesh", "photo", "unused"))
@@ -88,6 +91,46 @@ def test_prune_keeps_what_only_a_dropped_table_or_a_blob_had(server: ServerThrea
     run("DROP TABLE a")
 
     assert assets.prune(before=first) == {UNUSED.id}
+
+
+@contextmanager
+def pins_locked(server: ServerThread, assets: ProjectAssets) -> Iterator[Callable[[], bool]]:
+    """Keep the pins of a workspace from changing. Yields a test for whether a merge or a prune has begun to wait."""
+    service: AssetService = server.app.state.backend.services.assets
+    lock = service.lock(assets.workspace())
+    pruning = service.pruning_lock(assets.project)
+    asyncio.run_coroutine_threadsafe(lock.acquire(), server.loop).result(TIMEOUT)
+    try:
+        yield pruning.locked
+    finally:
+        server.loop.call_soon_threadsafe(lock.release)
+
+
+def test_prune_keeps_what_a_rollback_restores_meanwhile(server: ServerThread, assets: ProjectAssets) -> None:  # J26
+    first = assets.set_layer("l", assets.add(PLAN).ref)
+    last = assets.set_layer("l", None)
+
+    with ThreadPoolExecutor() as threads, pins_locked(server, assets) as has_begun:
+        pruned = threads.submit(assets.prune, before=last)
+        wait_for(has_begun, TIMEOUT)
+        send(assets, "POST", "/rollback", to=first)
+
+    assert pruned.result() == set()
+
+
+def test_a_merge_lets_commits_pass_and_prune_wait(server: ServerThread, assets: ProjectAssets) -> None:  # J25, J26
+    fork = assets.fork()
+    fork.set_layer("l", fork.add(PLAN).ref)
+
+    with ThreadPoolExecutor() as threads, pins_locked(server, assets) as has_begun:
+        merged = threads.submit(assets.merge, fork)
+        wait_for(has_begun, TIMEOUT)
+        pruned = threads.submit(assets.prune)
+        assets.set_layer("other", None)
+        fork.set_layer("l", None)
+
+    assert (merged.result().status_code, pruned.result()) == (200, set())
+    assert assets.download(PLAN) == PLAN.files
 
 
 def test_prune_refuses_to_guess_what_lost_commits_referred_to(tmp_path: Path) -> None:  # J26

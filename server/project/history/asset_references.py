@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import binascii
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from contextlib import suppress
 
 import apsw
@@ -50,11 +50,13 @@ def ids_in_commit(json: bytes) -> Iterator[str]:
             yield from ids_in_value(binascii.a2b_base64(match[1]))
 
 
-def ids_in_database(connection: apsw.Connection) -> Iterator[str]:
-    """The ids in all rows, and in the contract: a cell that is NULL stands for the default of its property."""
+def ids_in_database(connection: apsw.Connection, only: Container[tuple[str, str]] | None = None) -> Iterator[str]:
+    """The ids in all rows, and in the contract: a cell that is NULL stands for the default of its property. `only`: the
+    tables and columns to search."""
     queries = [CONTRACT]
     for table in read_tables(connection).values():
         names = [name for name in table.all if table.types[name] not in ("INTEGER", "REAL")]
+        names = [name for name in names if only is None or (table.table, name) in only]
         for start in range(0, len(names), COLUMNS_PER_QUERY):
             queries.append(_query(table.table, names[start : start + COLUMNS_PER_QUERY]))
     for query in queries:
