@@ -233,6 +233,8 @@ def test_the_file_of_a_role_is_published_from_a_server_and_from_its_data(tmp_pat
     role = ("--role", "contractor", "--set", "layers=walls", "--set", "roots=[]")
     with ServerThread(tmp_path / "data", authenticate=login) as server:
         project = create_site(Caller(server, OWNER))
+        # A snapshot changes the digest of the log in the file, so none may be made between the two runs.
+        assert Caller(server, OWNER).status("GET", f"projects/{project}/db") == 200
         output_of("publish", project, tmp_path / "remote", "--url", server.url, "--token", OWNER, *role)
         assert "hides a part" in error_of(
             "publish", project, tmp_path / "no", "--url", server.url, "--token", "gus", *role
