@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from .dbapi import *  # noqa: F403
+    from .transfer.assets.asset_client import open_assets as open_assets
 
 __version__ = "0.1.0"
 #: The names of the DB-API driver (PEP 249 and extensions). The driver is imported on first use.
@@ -22,4 +23,6 @@ DRIVER = frozenset(
 def __getattr__(name: str) -> Any:
     if name in DRIVER:
         return getattr(import_module(".dbapi", __name__), name)
+    if name == "open_assets":
+        return import_module(".transfer.assets.asset_client", __name__).open_assets
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -7,6 +7,9 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import aclosing
+from functools import partial
+from os import PathLike
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -14,12 +17,14 @@ from msgspec import UNSET, Struct, UnsetType
 from msgspec.structs import asdict
 
 from ..access.auth import Identity
+from ..assets.asset_pruning import KEEP_DAYS
 from ..catalog.catalog_records import ProjectSettings, encode_meta
 from ..catalog.project_index import PageRequest, ProjectOrder
 from ..common.errors import BadRequest, NotFound, Rejected
 from ..common.model import Commit, Result, Statement
 from ..common.names import DEFAULT_WORKSPACE, is_project_id, split_project_name
 from ..schema.contract_inference import empty_contract
+from ..service.asset_access import AssetAccess, AssetInfo, AssetPage, PrunedAssets
 from ..service.catalog_access import CatalogAccess
 from ..service.feed_access import FeedAccess
 from ..service.permissions import ProjectAction
@@ -30,8 +35,11 @@ from ..service.sql_access import SqlAccess
 from ..service.webhook_access import WebhookAccess
 from ..service.workspace_access import ForkOrigin, WorkspaceAccess
 from ..sync.wire_format import decode_commit, decode_push
+from ..transfer.assets.asset_transfer import AddedAsset, asset_id, no_progress
+from ..transfer.assets.local_asset import AssetProgress
 from ..webhooks.webhook_events import EVENT_TYPES, EventType
 from ..webhooks.webhook_sender import DeliveryResult
+from .embedded_assets import EmbeddedTransfer
 from .embedded_forwarding import on_leader
 from .http.request_body import NonNegative, PageSize
 from .http.routes.project_routes import ProjectDetails
@@ -157,6 +165,61 @@ class EmbeddedApi:
         if outcome.rejection is not None:
             raise Rejected(outcome.rejection.code, outcome.rejection.message, outcome.rejection.errors)
         return outcome.version
+
+    # Assets
+
+    async def add_asset(
+        self, project: str, source: str | PathLike[str], *, progress: AssetProgress = no_progress
+    ) -> AddedAsset:
+        """Upload a file, or all files in a folder as one asset. After an interruption, call it again: it stores only
+        what is missing. `progress` is called on the event loop. Raises AssetInvalid, TooLarge, OverQuota, OSError."""
+        return await (await self._transfer(project, ProjectAction.ADD_ASSETS, progress)).add(Path(source))
+
+    async def download_asset(
+        self, project: str, asset: str, folder: str | PathLike[str], *, progress: AssetProgress = no_progress
+    ) -> list[Path]:
+        """Write the files of an asset (an id or a reference) into a folder, checked against its id. Existing files
+        are never replaced. Raises AssetInvalid, Conflict if it is not completely uploaded, OSError."""
+        transfer = await self._transfer(project, ProjectAction.VIEW_ASSETS, progress)
+        return await transfer.download(asset_id(asset), Path(folder))
+
+    async def get_asset(self, project: str, asset: str) -> AssetInfo:
+        """`url` is relative to where the server is mounted."""
+        return await (await self._assets(project)).get(asset_id(asset), lambda _: None)
+
+    async def list_assets(self, project: str, *, limit: int = 100, after: str = "") -> AssetPage:
+        return await (await self._assets(project)).page(after, _checked("limit", limit, PageSize))
+
+    @on_leader
+    async def remove_asset(self, project: str, asset: str) -> None:
+        """Remove an asset from all versions of the project. Rows that refer to it stay, and forks keep it."""
+        await (await self._assets(project)).remove(asset_id(asset))
+
+    @on_leader
+    async def prune_assets(
+        self,
+        project: str,
+        *,
+        before: NonNegative | str | None = None,
+        keep_days: NonNegative = KEEP_DAYS,
+        dry_run: bool = False,
+    ) -> PrunedAssets:
+        """Remove the assets that no kept version refers to and that are older than `keep_days`. With `before`, a
+        version or its name, earlier versions count only if they have a name."""
+        return await (await self._assets(project)).prune(before, keep_days, dry_run)
+
+    @on_leader
+    async def _put_asset_manifest(self, project: str, id: str, manifest: bytes) -> list[int]:
+        return await (await self._assets(project)).begin_upload(id, manifest)
+
+    async def _transfer(self, project: str, action: ProjectAction, progress: AssetProgress) -> EmbeddedTransfer:
+        access = await self._project(project)
+        access.require(action)  # before gigabytes are read
+        put_manifest = partial(self._put_asset_manifest, access.id)
+        return EmbeddedTransfer(partial(self._project, access.id), put_manifest, f"user {self.identity.user}", progress)
+
+    async def _assets(self, project: str) -> AssetAccess:
+        return AssetAccess(await self._project(project))
 
     # Members and links
 

@@ -5,7 +5,7 @@ Writes are atomic: an object is either complete or absent. `folder_store.py` and
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Protocol, TypeVar
 from urllib.parse import parse_qsl, urlsplit
@@ -107,7 +107,7 @@ class ObjectStore(Protocol):
         """Delete an object, if it exists."""
 
 
-def in_parallel(work: Callable[[S], T], items: Iterable[S], concurrency: int = CONCURRENCY) -> Iterator[T]:
+def in_parallel(work: Callable[[S], T], items: Iterable[S], concurrency: int = CONCURRENCY) -> Generator[T]:
     """Apply `work` to items in parallel, yielding results in order. The first exception cancels the rest."""
     with ThreadPoolExecutor(concurrency) as pool:
         pending = []
