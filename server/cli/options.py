@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
+from functools import wraps
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -11,10 +12,14 @@ import click
 import msgspec
 
 from ..access.roles import granted_role
+from ..common.errors import ShareliteError
 from ..common.model import GrantedRole
 from ..common.names import DEFAULT_WORKSPACE, split_project_name
+from .command_failed import CommandFailed
 
 UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
+#: In the message of the server, which does not know the options of commands.
+MISSING_PARAMETER = re.compile(r"/parameters/(\w+): the role \S+ needs this parameter")
 
 
 class Duration(click.ParamType[int]):
@@ -66,6 +71,16 @@ class RoleOrRules(click.ParamType[str | dict[str, Any]]):
 
 def parameters_option(command: Callable[..., Any]) -> Callable[..., Any]:
     """Add `--set NAME=VALUE`. The command gets the values by name as `parameters`."""
+
+    @wraps(command)
+    def with_hint(*args: Any, **kwargs: Any) -> Any:
+        try:
+            return command(*args, **kwargs)
+        except ShareliteError as problem:
+            if not (names := dict.fromkeys(MISSING_PARAMETER.findall(str(problem)))):
+                raise
+            raise CommandFailed(f"{problem}\nAdd {' '.join(f'--set {name}=VALUE' for name in names)}") from None
+
     return click.option(
         "--set",
         "parameters",
@@ -74,7 +89,7 @@ def parameters_option(command: Callable[..., Any]) -> Callable[..., Any]:
         callback=_read_parameters,
         help="A parameter of the role. Repeat a NAME to make a list: --set layers=L3 --set layers=L4. A VALUE is text, "
         """unless it is JSON: floor=3, done=true, 'layers=[]', 'x={"min": 0, "max": 9}', or the text 'code="3"'.""",
-    )(command)
+    )(with_hint)
 
 
 def _read_parameters(context: click.Context, param: click.Parameter, settings: Sequence[str]) -> dict[str, Any]:

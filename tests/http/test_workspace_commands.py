@@ -264,6 +264,7 @@ def test_members_links_and_the_public_get_roles_of_the_contract(acme: str, tmp_p
         assert 'contractor layers=["walls","pipes"] roots=[]' in output_of(command, "list", site)
     assert "custom" in output_of("members", "list", site)
     assert error_of("members", "set", site, "eva", *contractor[:-2]).count("needs this parameter") == 1
+    assert "Add --set roots=VALUE" in error_of("links", "create", site, "--role", *contractor[:-2])
     wrong_type = error_of("members", "set", site, "eva", *contractor, "--set", "layers=3")
     assert "/parameters/layers: must be a string" in wrong_type
     assert shown(site, "public") == ("guest",)
