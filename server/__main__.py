@@ -31,6 +31,7 @@ COMMANDS = {
     "webhooks": "List, add, test and remove the webhooks of a workspace.",
     "history": "Show the history of a project, name versions, roll back, merge.",
     "sql": "Run SQL on a project, interactively or from a script.",
+    "assets": "Add, list, download and remove the files of a project.",
     "import": "Import a SQLite file as a project, or rows from CSV, JSON and GeoJSON.",
     "export": "Export a project as a SQLite file, SQL text, JSON or CSV.",
     "publish": "Publish a project as static files.",

@@ -65,10 +65,13 @@ class Verifier:
         #: The snapshots that need each chunk, and the chunk's expected length: (project, version, length).
         self._references: dict[bytes, list[tuple[str, int, int]]] = defaultdict(list)
         self.unreferenced = 0
+        #: The names of the verified projects, by id.
+        self.projects: dict[str, str] = {}
 
     def run(self, replay: bool) -> list[Finding]:
         """Verify everything. `replay`: also rebuild each database from its log, and compare the rows."""
         projects = list(self._all_projects())
+        self.projects = {project.id: project.name for project in projects}
         self._progress("projects", len(projects))
         for project in projects:
             self._verify_project(project, replay)
@@ -86,7 +89,7 @@ class Verifier:
         except (apsw.Error, Damaged) as problem:
             self._report(catalog, f"data.db cannot be read: {problem}")
         for id in self._files.folders(self._data / "projects"):
-            yield VerifiedProject(id, names.get(id, id), self._data / "projects" / id)
+            yield VerifiedProject(id, names.get(id) or id, self._data / "projects" / id)
         for id in sorted(names.keys() - set(self._files.folders(self._data / "projects"))):
             self.findings.append(Finding(names[id], "has no files"))
 

@@ -15,6 +15,13 @@ def output_of(*arguments: object) -> str:
     return result.stdout
 
 
+def notes_of(*arguments: object) -> str:
+    """The standard error of a command that succeeds."""
+    result = _run(arguments)
+    assert result.exit_code == 0, result.output
+    return result.stderr
+
+
 def error_of(*arguments: object) -> str:
     """The message of a command that fails with an expected error. Other exceptions are raised."""
     result = _run(arguments)

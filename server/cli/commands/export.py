@@ -9,7 +9,10 @@ from pathlib import Path
 import click
 
 from ...common.names import MAX_BYTES
+from ..asset_folder import count_assets, remote_assets, write_assets
+from ..command_failed import CommandFailed
 from ..progress import progress_bar
+from ..referenced_assets import ids_in_file, ids_in_meta, ids_in_sqlite_file
 from ..remote_server import RemoteServer, server_options
 
 FORMATS = ("db", "sql", "json", "csv", "zip", "ndjson")
@@ -35,16 +38,28 @@ FORMAT_BY_EXTENSION = {"": "db", "sqlite": "db", "sqlite3": "db", "db3": "db", "
     is_flag=True,
     help="Write CSV for Excel: with a byte order mark, and an apostrophe before texts that would run as formulas.",
 )
+@click.option(
+    "--assets",
+    metavar="DIR",
+    type=click.Path(file_okay=False, path_type=Path),
+    help="Also write the assets that the export refers to, as DIR/assets/ID/PATH.",
+)
 @server_options
-def export(project: str, form: str | None, output: Path | None, excel: bool, url: str, token: str) -> None:
+def export(
+    project: str, form: str | None, output: Path | None, excel: bool, assets: Path | None, url: str, token: str
+) -> None:
     """Export PROJECT (id, NAME or WORKSPACE/NAME) to a file: a SQLite database, SQL text, a JSON tree, CSV, a ZIP
     archive with one CSV file per table, or its log as NDJSON with one commit per line.
+
+    The file has only the references to assets. With --assets, their files are written too, except those that are there
+    already. If an asset cannot be written, the command names it and exits with status 1.
 
     \b
     Examples:
       sharelite export plan
       sharelite export acme/plan -o plan.json
       sharelite export plan -o plan.zip --excel
+      sharelite export plan -o plan.db --assets plan-files
       sharelite export plan --format ndjson -o history.ndjson
     """
     extension = output.suffix.lower().lstrip(".") if output is not None else ""
@@ -79,6 +94,14 @@ def export(project: str, form: str | None, output: Path | None, excel: bool, url
     click.echo(str(target))
     for trigger in skipped:
         click.echo(f"not exported: trigger {trigger['trigger']}: {trigger['reason']}", err=True)
+    ids = (ids_in_sqlite_file if chosen == "db" else ids_in_file)(target) | ids_in_meta(found["meta"])
+    if assets is not None:
+        assets.mkdir(parents=True, exist_ok=True)
+        with RemoteServer(url, token) as server, remote_assets(server, found["id"]) as origin:
+            if failures := write_assets(origin, ids, assets, allow_scripts=True):
+                raise CommandFailed(f"the export lacks {count_assets(failures)}; everything else was written")
+    elif ids:
+        click.echo(f"not exported: {count_assets(len(ids))} that it refers to; add --assets DIR for those", err=True)
 
 
 def _file_name(disposition: str, default: str) -> str:

@@ -18,10 +18,13 @@ import httpx
 from rich.console import Console
 from rich.markup import escape
 
+from ...common.errors import ShareliteError
+from ..asset_folder import SUBFOLDER, add_assets, count_assets
 from ..command_failed import CommandFailed
 from ..import_rows import import_rows
 from ..options import ProjectOptions, project_options
 from ..progress import progress_bar
+from ..referenced_assets import ids_in_file, ids_in_meta, ids_in_sqlite_file
 from ..remote_server import RETRIES, RETRY_SECONDS, RemoteServer, ServerError, server_options, workspace_path
 
 MAGIC = b"SQLite format 3\x00"
@@ -89,6 +92,12 @@ def _check_encoding(context: click.Context, option: click.Parameter, encoding: s
     help="With --into: the decimal mark in a CSV file, if its numbers do not show it.",
 )
 @click.option("--replace", is_flag=True, help="With --into: update rows whose key exists instead of rejecting them.")
+@click.option(
+    "--assets",
+    metavar="DIR",
+    type=click.Path(exists=True, file_okay=False, path_type=Path),
+    help="Also add the assets that the file refers to, from the folder that `export --assets` or `publish` wrote.",
+)
 @server_options
 def import_(
     file: Path,
@@ -98,6 +107,7 @@ def import_(
     encoding: str | None,
     decimal: Literal["point", "comma"] | None,
     replace: bool,
+    assets: Path | None,
     url: str,
     token: str,
     **options: Any,
@@ -116,6 +126,9 @@ def import_(
     Files written by `sharelite export` can be imported again: .db and .sql as new projects, .json and .zip (CSV)
     into a new project with the same contract. To move a project with its history, restore it from a backup.
 
+    With --assets, the assets get the same ids as before, so all references stay valid. If one cannot be added, the
+    command names it and exits with status 1.
+
     \b
     Examples:
       sharelite import places.db
@@ -125,6 +138,7 @@ def import_(
       sharelite import excel.csv --into plan --table annotation --encoding cp1252
       sharelite import points.geojson --into plan --table annotation --replace
       sharelite import plan.json --into plan
+      sharelite import plan.db --assets plan-files
     """
     new = ProjectOptions(**options)
     with RemoteServer(url, token) as server:
@@ -139,14 +153,15 @@ def import_(
                     f"--{option} is for a new project and --into fills an existing one: use only one of them"
                 )
             import_rows(server, file, into, table, "s" if replace else "i", encoding, triggers, decimal)
+            _import_assets(server, server.project(into)["id"], ids_in_file(file), assets)
             return
         if new.name is None and not new.title:
             new = new._replace(name=file.stem)
         if is_database:
-            _import_database(server, file, new, triggers)
+            _import_database(server, file, new, triggers, assets)
         elif extension == ".sql":
             with _database_from_sql(file) as database:
-                _import_database(server, database, new, triggers)
+                _import_database(server, database, new, triggers, assets)
         else:
             whole = ", or only --into to import a whole project" if extension in (".json", ".zip") else ""
             raise CommandFailed(f"{file} is not a SQLite file; to fill a table use --into and --table{whole}")
@@ -173,7 +188,9 @@ def _database_from_sql(text: Path) -> Iterator[Path]:
         yield database
 
 
-def _import_database(server: RemoteServer, file: Path, options: ProjectOptions, triggers: bool) -> None:
+def _import_database(
+    server: RemoteServer, file: Path, options: ProjectOptions, triggers: bool, assets: Path | None
+) -> None:
     workspace, new = options.request()
     path = f"{workspace_path(workspace)}/imports"
     with _consistent_copy(file) as whole, progress_bar() as progress:
@@ -191,9 +208,22 @@ def _import_database(server: RemoteServer, file: Path, options: ProjectOptions, 
             progress.update(bar, description=at["phase"], completed=at["done"], total=at["total"] or None)
             time.sleep(POLL_SECONDS)
             found = server.request("GET", f"/v1/imports/{found['id']}")
-    if found["state"] != "ready":
-        raise CommandFailed(f"{file}: {found['problem']}")
+        if found["state"] != "ready":
+            raise CommandFailed(f"{file}: {found['problem']}")
+        ids = ids_in_sqlite_file(whole) | ids_in_meta(options.meta)
     _print_report(found, create_triggers(server, found["project"], definitions))
+    _import_assets(server, found["project"], ids, assets)
+
+
+def _import_assets(server: RemoteServer, project: str, ids: set[str], folder: Path | None) -> None:
+    """After the rows, so that rows that are rejected upload nothing."""
+    resume = f"The rows are imported; add the rest with: sharelite assets add {project} {folder or 'DIR'}/{SUBFOLDER}/*"
+    try:
+        failures = add_assets(server, project, ids, folder)
+    except ShareliteError as problem:
+        raise CommandFailed(f"{problem}. {resume}") from None
+    if failures:
+        raise CommandFailed(f"the project lacks {count_assets(failures)}. {resume}")
 
 
 @contextmanager

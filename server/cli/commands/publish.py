@@ -7,11 +7,11 @@ import gzip
 import hashlib
 import json
 import secrets
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import AsyncExitStack
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import urlencode, urlsplit
 
 import click
@@ -23,15 +23,21 @@ from ...api.http.routes.static_pages import STATIC
 from ...app import create_app
 from ...common.errors import Damaged
 from ...common.model import GrantedRole
+from ...schema.contract import Contract
 from ...service.load_access import LoadAccess, ViewAs
 from ...service.project_access import ProjectAccess
+from ...storage.assets.asset_store import AssetStore
 from ...storage.checksums import PAGE_SIZE
 from ...storage.files import Files
 from ...storage.snapshots.chunk_store import ChunkStore
 from ...storage.snapshots.manifest import CHUNK, Snapshot, describe
+from ...transfer.assets.asset_transfer import AssetOrigin
+from ...transfer.assets.stored_assets import StoredAssets
 from ...transfer.scope_copy import ScopeFile
+from ..asset_folder import open_asset_store, remote_assets, write_assets
 from ..options import RoleOrRules, parameters_option, role_from_options
 from ..progress import progress_bar
+from ..referenced_assets import ids_in_asset_properties, ids_in_meta, ids_in_snapshot
 from ..remote_server import RemoteServer, ServerError, server_options
 
 FORMAT = 1
@@ -39,6 +45,21 @@ LATEST = "latest.json"
 LATEST_MEMBERS = ("project", "epoch", "version", "seq", "size", "page_size", "hash", "role")
 #: The files that a page needs to read a published project, and to join the live one if its server can be reached.
 VIEWER = ("viewer.js", "viewer-worker.js", "sqlite3.wasm", "sharelite.js", "patterns.js", "sql-wasm.wasm")
+
+
+class _PublishedAssets(NamedTuple):
+    origin: AssetOrigin
+    meta: object
+    allow_scripts: bool
+
+    def write(self, database: Path, hiding: Contract | None = None) -> None:
+        """Write the assets of a published file beside it. `hiding`: its contract, if its role hides something. Such a
+        role gets neither `meta`, nor an asset whose id is only mentioned in a text (SPEC J24)."""
+        if hiding is None:
+            ids = ids_in_snapshot(database) | ids_in_meta(self.meta)
+        else:
+            ids = ids_in_asset_properties(database, hiding)
+        write_assets(self.origin, ids, database.parent, allow_scripts=self.allow_scripts)
 
 
 @click.command()
@@ -49,6 +70,19 @@ VIEWER = ("viewer.js", "viewer-worker.js", "sqlite3.wasm", "sharelite.js", "patt
     "--data",
     type=click.Path(path_type=Path, exists=True, file_okay=False),
     help="Read from this data directory instead of a server. No server may use it.",
+)
+@click.option(
+    "--assets",
+    metavar="ADDRESS",
+    envvar="SHARELITE_ASSETS",
+    show_envvar=True,
+    show_default="DATA/assets",
+    help="With --data: the folder or bucket of the assets, as for `sharelite serve`.",
+)
+@click.option(
+    "--allow-scripts",
+    is_flag=True,
+    help="Also publish assets with HTML, SVG, XML or scripts. They can act as the web site that serves DIR.",
 )
 @click.option("--viewer", is_flag=True, help="Also write client/viewer.js for pages without a bundler.")
 @click.option(
@@ -64,6 +98,8 @@ def publish(
     url: str,
     token: str | None,
     data: Path | None,
+    assets: str | None,
+    allow_scripts: bool,
     viewer: bool,
     role: str | dict[str, Any] | None,
     parameters: dict[str, Any],
@@ -73,6 +109,9 @@ def publish(
 
     Writes an immutable file <version>-<hash>.db and then latest.json, which names it. Files of earlier versions are
     kept: delete them when no page uses them any more, or if they contain something that is now hidden.
+
+    The assets that the rows refer to are written as assets/ID/PATH, unless they are there already. An asset that is
+    incomplete, or not safe to write, is named and left out.
 
     \b
     Examples:
@@ -88,12 +127,15 @@ def publish(
     granted = None if role is None else role_from_options(role, parameters)
     if data is None:
         with RemoteServer(url, token) as server:
-            if granted is None:
-                _from_server(server, project, folder)
-            else:
-                _role_from_server(server, project, folder, granted)
+            found = server.project(project)
+            with remote_assets(server, found["id"]) as origin:
+                published = _PublishedAssets(origin, found["meta"], allow_scripts)
+                if granted is None:
+                    _from_server(server, found, folder, published)
+                else:
+                    _role_from_server(server, found, folder, granted, published)
     else:
-        asyncio.run(_from_data(data, project, folder, granted))
+        asyncio.run(_from_data(data, project, folder, granted, open_asset_store(data, assets), allow_scripts))
     if viewer:
         files = Files()
         files.make_folder(folder / "client")
@@ -101,8 +143,7 @@ def publish(
             files.write(folder / "client" / name, (STATIC / "client" / name).read_bytes())
 
 
-def _from_server(server: RemoteServer, project: str, folder: Path) -> None:
-    found = server.project(project)
+def _from_server(server: RemoteServer, found: dict[str, Any], folder: Path, assets: _PublishedAssets) -> None:
     prefix = urlsplit(server.url).path.rstrip("/")
 
     def attempt() -> None:
@@ -110,7 +151,7 @@ def _from_server(server: RemoteServer, project: str, folder: Path) -> None:
         snapshot = server.request("GET", f"/v1/projects/{found['id']}/snapshot")
         # A server mounted under a path includes it in the URL; behind a proxy that strips the path, it does not.
         with server.stream(snapshot["url"].removeprefix(prefix)) as response:
-            write(folder, found["title"], snapshot, response.pieces())
+            write(folder, found["title"], snapshot, response.pieces(), write_beside=assets.write)
 
     try:
         attempt()
@@ -118,13 +159,18 @@ def _from_server(server: RemoteServer, project: str, folder: Path) -> None:
         attempt()
 
 
-def _role_from_server(server: RemoteServer, project: str, folder: Path, role: GrantedRole) -> None:
-    found = server.project(project)
+def _role_from_server(
+    server: RemoteServer, found: dict[str, Any], folder: Path, role: GrantedRole, assets: _PublishedAssets
+) -> None:
     with server.stream(f"/v1/projects/{found['id']}/db?{urlencode({'role': role_text(role)})}") as response:
         headers = response.headers
         version, size = (int(headers[f"sharelite-{name}"]) for name in ("version", "size"))
         described = _describe_part(found["id"], headers["sharelite-epoch"], version, size, role)
-        write(folder, found["title"], described, response.pieces())
+        hiding = None
+        if json.loads(headers["sharelite-rights"]).get("hides"):
+            contract = server.request("GET", f"/v1/projects/{found['id']}/contract?version={version}")
+            hiding = Contract.parse(contract["document"])
+        write(folder, found["title"], described, response.pieces(), write_beside=partial(assets.write, hiding=hiding))
 
 
 def _describe_part(project: str, epoch: str, version: int, size: int, role: GrantedRole) -> dict[str, Any]:
@@ -133,42 +179,55 @@ def _describe_part(project: str, epoch: str, version: int, size: int, role: Gran
     return {**position, "size": size, "page_size": PAGE_SIZE, "role": role.name}
 
 
-async def _from_data(data: Path, project: str, folder: Path, role: GrantedRole | None) -> None:
-    app = create_app(data)
+async def _from_data(
+    data: Path, project: str, folder: Path, role: GrantedRole | None, store: AssetStore, allow_scripts: bool
+) -> None:
+    app = create_app(data)  # without the store, which its background jobs must not change
     async with app.running():
         backend: Backend = app.state.backend
         catalog = backend.catalog
         record = catalog.projects.resolve(project)
+        assets = _PublishedAssets(StoredAssets(store, record.workspace, record.id), record.meta, allow_scripts)
         async with catalog.hold(record.id) as opened, AsyncExitStack() as stack:
             if role is not None:
                 access = ProjectAccess(backend.services, APPLICATION, record)
-                file = (await LoadAccess(access, view_as=ViewAs(role, None)).database(None, stack)).file
+                loaded = await LoadAccess(access, view_as=ViewAs(role, None)).database(None, stack)
+                file = loaded.file
                 if isinstance(file, ScopeFile):
                     described = _describe_part(record.id, opened.epoch, file.version, file.size, role)
+                    write_beside = partial(assets.write, hiding=opened.contract if loaded.rights.hides else None)
                     with gzip.open(file.path) as content:
-                        write(folder, record.shown_title, described, iter(partial(content.read, CHUNK), b""))
+                        pieces = iter(partial(content.read, CHUNK), b"")
+                        write(folder, record.shown_title, described, pieces, write_beside=write_beside)
                     return
             snapshot = await opened.snapshot()
+            chunks = catalog.snapshot_stores.chunks
             try:
-                _write_snapshot(folder, record.shown_title, snapshot, catalog.snapshot_stores.chunks)
+                _write_snapshot(folder, record.shown_title, snapshot, chunks, assets)
             except Damaged as problem:  # the next snapshot rebuilds the damaged chunk
                 snapshots = catalog.snapshot_stores.of(record.id)
                 snapshots.report_damage(problem)
-                _write_snapshot(folder, record.shown_title, await opened.snapshot(), catalog.snapshot_stores.chunks)
+                _write_snapshot(folder, record.shown_title, await opened.snapshot(), chunks, assets)
                 snapshots.retire_damaged(snapshot, problem)
 
 
-def _write_snapshot(folder: Path, title: str, snapshot: Snapshot, chunks: ChunkStore) -> None:
+def _write_snapshot(folder: Path, title: str, snapshot: Snapshot, chunks: ChunkStore, assets: _PublishedAssets) -> None:
     manifest = snapshot.manifest
     pieces = (chunks.read(manifest.chunk(index)) for index in range(manifest.count()))
-    write(folder, title, describe(snapshot, ""), pieces)
+    write(folder, title, describe(snapshot, ""), pieces, write_beside=assets.write)
 
 
 def write(
-    folder: Path, title: str, snapshot: dict[str, Any], pieces: Iterable[bytes], files: Files | None = None
+    folder: Path,
+    title: str,
+    snapshot: dict[str, Any],
+    pieces: Iterable[bytes],
+    files: Files | None = None,
+    write_beside: Callable[[Path], None] | None = None,
 ) -> None:
     """Write and verify the database file, then latest.json, which is therefore always valid. Raises Damaged if the
-    content does not match its size, or its hash if `snapshot` has one."""
+    content does not match its size, or its hash if `snapshot` has one. `write_beside` gets the database file before
+    latest.json names it."""
     files = files or Files()
     files.make_folder(folder)
     temporary = folder / f".{snapshot['version']}-{snapshot.get('hash') or secrets.token_hex(8)}.db.new"
@@ -191,6 +250,8 @@ def write(
     finally:
         temporary.unlink(missing_ok=True)
     files.sync_folder(folder)
+    if write_beside is not None:
+        write_beside(folder / file)
     members = {name: snapshot[name] for name in LATEST_MEMBERS if name in snapshot}
     latest = {"format": FORMAT, "title": title, "url": file, **members}
     files.write(folder / LATEST, json.dumps(latest, indent=2).encode() + b"\n")

@@ -9,12 +9,15 @@ import click
 from rich.console import Console
 from rich.markup import escape
 
+from ...assets.asset_verifier import AssetVerifier
 from ...catalog.data_verifier import Finding, Verifier
 from ...storage.directory_lock import DirectoryLock
 from ...storage.node_identity import in_cluster
+from ..asset_folder import open_asset_store
 from ..progress import progress_callback
 
 REPAIR_HINT = "Repair chunks with `sharelite publish`; restore logs and databases with `sharelite restore`."
+ASSET_HINT = "Repair an asset by adding the same files again with `sharelite assets add`, then verify again."
 
 CLUSTER_HINT = (
     "This directory belongs to a cluster node, whose Raft log may hold newer commits: start it with --cluster."
@@ -24,32 +27,54 @@ CLUSTER_HINT = (
 @click.command()
 @click.argument("data", type=click.Path(path_type=Path, exists=True, file_okay=False))
 @click.option("--replay", is_flag=True, help="Also rebuild each database from its log and compare (slow).")
-def verify(data: Path, replay: bool) -> None:
+@click.option(
+    "--assets",
+    metavar="ADDRESS",
+    envvar="SHARELITE_ASSETS",
+    show_envvar=True,
+    show_default="DATA/assets",
+    help="The folder or bucket of the assets, as for `sharelite serve`.",
+)
+def verify(data: Path, replay: bool, assets: str | None) -> None:
     """Check the integrity of the data directory DATA. Stop its server first.
 
     Recomputes the digest of every log entry and the hash of every snapshot chunk, and checks each database with
-    SQLite's integrity check, its row digest and its log. Nothing is changed. If something is damaged, the command lists
-    it with the affected versions and exits with status 1.
+    SQLite's integrity check, its row digest and its log. If something is damaged, the command lists it with the
+    affected versions and exits with status 1.
+
+    It also reads every piece of the projects' assets. A damaged piece or manifest is removed, so that adding the same
+    files again repairs the asset. Nothing else is changed.
 
     \b
     Examples:
       sharelite verify data
       sharelite verify data --replay
+      sharelite verify data --assets s3://bucket/assets
     """
     out = Console(stderr=True, highlight=False, soft_wrap=True)
+    store = open_asset_store(data, assets)
     with DirectoryLock(data), progress_callback() as progress:
         verifier = Verifier(data, progress)
-        findings = verifier.run(replay)
-    for finding in findings:
+        in_data = verifier.run(replay)
+        for finding in in_data:  # now, because the store may be unreachable
+            click.echo(line(finding))
+        asset_verifier = AssetVerifier(store, verifier.projects, progress)
+        in_assets = asset_verifier.run()
+    for finding in in_assets:
         click.echo(line(finding))
-    if findings:
+    if asset_verifier.unfinished:
+        out.print(f"Assets whose upload is not finished: {asset_verifier.unfinished:,}.")
+    if findings := in_data + in_assets:
+        hints = " ".join(hint for hint, found in ((REPAIR_HINT, in_data), (ASSET_HINT, in_assets)) if found)
         places = "one place" if len(findings) == 1 else f"{len(findings)} places"
-        out.print(f"[bold red]{escape(str(data))} is damaged[/] in {places}. {REPAIR_HINT}")
+        out.print(f"[bold red]{escape(str(data))} is damaged[/] in {places}. {hints}")
         sys.exit(1)
     garbage = (
         f" {verifier.unreferenced} unreferenced chunks will be garbage-collected." if verifier.unreferenced else ""
     )
     out.print(f"[bold]{escape(str(data))}[/]: OK.{garbage}")
+    if assets is None and not (data / "assets").exists():
+        out.print("No assets were found. If the server stores them elsewhere, verify them with --assets.")
     if in_cluster(data):
         out.print(CLUSTER_HINT)
 
