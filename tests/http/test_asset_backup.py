@@ -56,7 +56,7 @@ def settle(server: ServerThread) -> None:
 
 
 def pinned(store: Path, project: ProjectAssets) -> set[str]:
-    return {path.name.split(".")[0] for path in store.glob(f"pins/*/{project.project}/*")}
+    return {pin.id for pin in AssetStore(FolderStore(store)).pins() if pin.project == project.project}
 
 
 def piece(store: Path, project: ProjectAssets, asset: AssetFiles, number: int = 0) -> Path:

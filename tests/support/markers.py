@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import os
 import time
 from contextlib import suppress
 from pathlib import Path
@@ -15,7 +16,8 @@ from sharelite.storage.snapshots.snapshot_store import SnapshotStores
 def files_with(marker: str, folder: Path) -> list[str]:
     """The files below a folder that contain a text, also in compressed form."""
     found = []
-    for path in folder.rglob("*"):
+    # Unlike `rglob`, this passes over folders that are removed meanwhile.
+    for path in [Path(parent, name) for parent, _, names in os.walk(folder) for name in names]:
         # Closing a -shm file would release the locks of a server in this process. It holds only page numbers.
         if not path.is_file() or path.name.endswith("-shm"):
             continue
