@@ -150,7 +150,7 @@ def test_prune_refuses_to_guess_what_lost_commits_referred_to(tmp_path: Path) ->
         assert assets.prune(before=last) == {PLAN.id}
 
 
-def test_dropping_history_frees_what_only_it_referred_to(server: ServerThread, assets: ProjectAssets) -> None:  # J26
+def test_dropping_history_frees_what_only_it_referred_to(server: ServerThread, assets: ProjectAssets) -> None:  # J34
     assets.add(UNUSED)
     assets.set_layer("l", assets.add(PLAN).ref)
     first = assets.set_layer("l", assets.add(MESH).ref)
