@@ -58,10 +58,19 @@ const MESSAGES: [RegExp, string][] = [
   [/^.+ is required$/, '此项必填'],
   [/^(?:there is|the contract has) no property (.+) here$/, '不存在属性 $1'],
   [/^(.+) is not allowed as a property name$/, '$1 不能用作属性名'],
+  [/^an asset needs at least one file$/, '至少需要一个文件'],
+  [/^the path (.*) (?:must be relative|is longer|is used twice).*/s, '路径 $1 无效、过长或重复，请重命名'],
   [/^it fits none .*/, '不符合任何一种允许的格式'],
   [/^it fits \d.*/, '必须恰好符合一种允许的格式'],
   [/^(?:this value is not allowed|nothing is allowed here)$/, '不允许使用该值'],
   [/^it must be (.+)/, '必须是 $1'],
+];
+
+/** The texts of their codes would give wrong advice for files, or leave out the name and the numbers. */
+const ASSET_MESSAGES: [RegExp, string][] = [
+  [/^the file (.+) was changed.*/s, '文件 $1 已被修改、删除或无法读取，请重新添加'],
+  [/^(?:the asset|with this asset).* (\S+) bytes, the limit is (.+)/, '文件过大：共 $1 字节，上限为 $2 字节'],
+  [/^(?:this cluster cannot store files|a proxy in front).*/, '服务器无法接收这些文件，请联系管理员'],
 ];
 
 const TYPES: Record<string, string> = {
@@ -90,6 +99,8 @@ function validationMessage(message: string): string {
 
 /** The message of an error in Chinese. A message without a translation, such as a SQL error, is kept unchanged. */
 export function errorMessage({ message, code = 'invalid', errors = [] }: ErrorLike): string {
+  const ofAsset = ASSET_MESSAGES.find(([pattern]) => pattern.test(message));
+  if (ofAsset) return message.replace(...ofAsset);
   if (code !== 'invalid') return CODES[code] ?? `操作失败：${message}`;
   if (errors.length === 0) return validationMessage(message);
   return errors

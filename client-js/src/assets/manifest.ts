@@ -1,5 +1,5 @@
 /**
- * The manifest of an asset: its files, and the hashes of their bytes (SPEC J14 of the server).
+ * The manifest of an asset: its files, and the hashes of their bytes (SPEC J14).
  *
  * The files are sorted by path and joined, and the result is cut into pieces of 4 MiB. The manifest is compact JSON, and
  * its SHA-256 is the id of the asset. `server/storage/assets/asset_manifest.py` must produce the same bytes.

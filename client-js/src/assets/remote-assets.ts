@@ -1,4 +1,4 @@
-/** What the server has said about assets. Asks in batches, polls the missing ones, and renews URLs. */
+/** What the server has said about assets. Asks in batches, polls the missing ones, and renews URLs (SPEC S33, S34). */
 import { memo } from '../memo.js';
 import type { Timers } from '../sync/timers.js';
 import type { AssetServer } from './asset-server.js';
@@ -63,7 +63,9 @@ export class RemoteAssets {
     const entry = this.entry(id);
     entry.watchers++;
     this.want(entry);
-    return () => void entry.watchers--;
+    return () => {
+      if (--entry.watchers === 0) this.wanted.delete(entry);
+    };
   }
 
   /** Asks at once. A failure is reported in `RemoteAsset.error`. */

@@ -81,9 +81,9 @@ export async function deleteAssets(copy: string): Promise<void> {
   if ((await read(copy)).length > 0) await remove(copy);
 }
 
-/** Finds nothing if the browser has no IndexedDB or denies it. */
+/** Finds nothing if there is no database, or the browser denies it. */
 async function read(...prefix: string[]): Promise<StoredAsset[]> {
-  const db = await open().catch(() => undefined);
+  const db = await open(false).catch(() => undefined);
   if (db === undefined) return [];
   const found: StoredAsset[] = [];
   await transact(db, 'readonly', (assets, rejections) => {
@@ -106,7 +106,7 @@ function remove(...prefix: string[]): Promise<void> {
 type Action = (assets: IDBObjectStore, rejections: IDBObjectStore) => void;
 
 async function change(act: Action): Promise<void> {
-  return transact(await open(), 'readwrite', act);
+  return transact(await open(true), 'readwrite', act);
 }
 
 /** Also closes the connection, so that none is left broken when the user clears the site's data. */
@@ -121,12 +121,20 @@ function transact(db: IDBDatabase, mode: IDBTransactionMode, act: Action): Promi
   }).finally(() => db.close());
 }
 
-function open(): Promise<IDBDatabase> {
+/** Only a change creates the database, so applications without assets have none. */
+function open(mayCreate: boolean): Promise<IDBDatabase> {
   return new Promise((resolve, reject) => {
     const opening = indexedDB.open(`${FORMAT} assets`, 1);
-    opening.onupgradeneeded = () => [ASSETS, REJECTIONS].map((name) => opening.result.createObjectStore(name));
+    opening.onupgradeneeded = () => {
+      if (mayCreate) for (const name of [ASSETS, REJECTIONS]) opening.result.createObjectStore(name);
+      else opening.transaction!.abort();
+    };
     opening.onsuccess = () => resolve(opening.result);
-    opening.onerror = () => reject(opening.error);
+    opening.onerror = (event) => {
+      // Otherwise Firefox also reports it as an error of the page.
+      event.preventDefault();
+      reject(opening.error);
+    };
   });
 }
 

@@ -1,5 +1,5 @@
 /**
- * The assets that this user has added, from `add` until the server serves them.
+ * The assets that this user has added, from `add` until the server serves them (SPEC B19).
  *
  * With `device`, they are stored there, and all windows show them. Every window asks for the Web Lock of each upload, so
  * one sends it, and another continues when that window closes. Without locks they all send it, which does no harm.
@@ -18,6 +18,7 @@ import { StoredAssets, type StoredAsset } from './stored-assets.js';
 const TOPIC = 'assets';
 /** Milliseconds for which local URLs outlive their upload, so that loaders that have just got one can finish. */
 const REVOKE_AFTER_MS = 60_000;
+const DAMAGED_CODES = ['unreadable_file', 'invalid'];
 
 type WindowMessage = { type: 'stored' | 'discarded'; id: string };
 
@@ -122,9 +123,13 @@ export class Uploads {
 
   discard(id: string): Promise<void> {
     return this.queue(async () => {
-      await this.stored?.delete(id).catch((error: unknown) => {
-        if (this.all.get(id)?.isStored) throw new StoreError('unavailable', reasonOf(error).message);
-      });
+      if (this.all.get(id)?.isStored)
+        await this.stored!.delete(id).catch((error: unknown) => {
+          throw new StoreError(
+            'unavailable',
+            `the files cannot be deleted from this device: ${reasonOf(error).message}`,
+          );
+        });
       this.broadcast({ type: 'discarded', id });
       this.release(id);
     });
@@ -157,13 +162,21 @@ export class Uploads {
     const { stored } = this;
     const canStore = stored !== undefined && this.parts.store.status.storage !== 'memory';
     // From here on the stored bytes are used, so the user may move or change the files.
-    const copy = canStore
-      ? await stored
-          .put(asset)
-          .then(() => stored.find(asset.id))
-          .catch(() => undefined)
-      : undefined;
+    const copy = canStore ? await this.store(stored, asset) : undefined;
     return this.register(copy ?? asset, copy !== undefined, this.all.has(asset.id) ? 1 : 0);
+  }
+
+  /** Undefined if the device is full or denies storage, which `AddedAsset.storage` reports. */
+  private async store(stored: StoredAssets, asset: HashedAsset): Promise<StoredAsset | undefined> {
+    try {
+      // A rejected upload of the same files need not be copied again, unless its bytes are the problem.
+      const code = (await stored.find(asset.id))?.rejection?.code;
+      if (code === undefined || DAMAGED_CODES.includes(code)) await stored.put(asset);
+      else await stored.setRejection(asset.id, undefined);
+      return await stored.find(asset.id);
+    } catch {
+      return undefined;
+    }
   }
 
   /** Takes up an asset that another window or an earlier page has stored. */
@@ -250,8 +263,7 @@ export class Uploads {
       if (!signal.aborted) await stored?.setRejection(id, reasonOf(error)).catch(report);
       throw error;
     }
-    // An earlier attempt may be stored even if this one did not fit.
-    await this.stored?.delete(id).catch((error: unknown) => upload.isStored && report(error));
+    await stored?.delete(id).catch(report);
   }
 
   private async withLock({ id, isStored }: Upload, signal: AbortSignal, act: () => Promise<void>): Promise<void> {

@@ -27,6 +27,8 @@ const OTHER_CLIENT = 'f'.repeat(32);
 
 export class FakeServer {
   readonly clock = new Clock();
+  /** Answers requests for the states of assets. */
+  findAssets = (_ids: string[]): object[] => [];
   /** Every push received, in order, whether it was accepted or not. */
   readonly pushes: Message[] = [];
   readonly received: Message[] = [];
@@ -314,6 +316,8 @@ export class FakeServer {
       const [hash] = this.db.get('SELECT contract_hash FROM _sharelite WHERE id=2')!;
       return Response.json({ hash, epoch: this.epoch, changes: readContractChanges(this.db) });
     }
+    if (path === `/v1/projects/${this.project}/assets`)
+      return Response.json({ assets: this.findAssets(searchParams.get('ids')!.split(',')) });
     if (path === '/v1/me') return new Response(this.rights['sharelite-rights']);
     if (path === '/v1/workspaces/default/projects' && init.method === 'GET')
       return Response.json({

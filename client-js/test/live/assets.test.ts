@@ -39,7 +39,8 @@ const CONTRACT = {
 const projects = () => createProjects({ url: server.url, token: server.token('ada') });
 const newProject = async (): Promise<string> => (await projects().create({ contract: CONTRACT })).id;
 const isPiece = (url: string): boolean => /\/assets\/\w{64}\/\d+$/.test(url);
-const download = async (url: string | undefined): Promise<Buffer> => Buffer.from(await (await fetch(url!)).arrayBuffer());
+const download = async (url: string | undefined): Promise<Buffer> =>
+  Buffer.from(await (await fetch(url!)).arrayBuffer());
 const refusal = (status: number, code: string): Response =>
   Response.json({ error: { code, message: `refused: ${code}` } }, { status });
 
@@ -73,9 +74,14 @@ function holdPieces(page: Page, isHeld = isPiece): () => void {
 }
 
 describe('adding', () => {
-  it('a folder has the id that the server computes, and each file its bytes (F1)', async () => {
+  it('a folder has the id that the server computes, and each file its bytes (J14)', async () => {
     const { assets } = await open(await newProject());
-    const files = { 'Ａ.bin': randomBytes(PIECE + 5), '😀 "#?%.bin': randomBytes(9), 'a/empty': Buffer.of(), 'a-b': randomBytes(3) };
+    const files = {
+      'Ａ.bin': randomBytes(PIECE + 5),
+      '😀 "#?%.bin': randomBytes(9),
+      'a/empty': Buffer.of(),
+      'a-b': randomBytes(3),
+    };
     const progress: AddProgress[] = [];
     const added = await assets.add(new Map(Object.entries(files).map(([path, bytes]) => [path, new Blob([bytes])])), {
       onProgress: (step) => progress.push(step),
@@ -90,7 +96,7 @@ describe('adding', () => {
     expect(assets.uploads).toEqual([]);
   });
 
-  it('edits do not wait for bytes, and others see how far they are (F2, F5)', async () => {
+  it('edits do not wait for bytes, and others see how far they are (S30, S33)', async () => {
     const project = await newProject();
     const [ada, other] = [await open(project), await open(project)];
     const release = holdPieces(ada, (url) => url.endsWith('/1'));
@@ -122,7 +128,7 @@ describe('adding', () => {
     expect(await shown()).toBe('2');
   });
 
-  it('local URLs cannot run scripts, resolve relative paths, and end with the store (F7)', async () => {
+  it('local URLs cannot run scripts, resolve relative paths, and end with the store (S35)', async () => {
     const page = await open(await newProject());
     const { assets, store } = page;
     holdPieces(page);
@@ -160,7 +166,7 @@ describe('adding', () => {
 });
 
 describe('failures', () => {
-  it('after the server was killed, at most three pieces are sent again (F3)', async () => {
+  it('after the server was killed, at most three pieces are sent again (S31)', async () => {
     const page = await open(await newProject());
     const bytes = randomBytes(8 * PIECE);
     const sent: string[] = [];
@@ -189,11 +195,16 @@ describe('failures', () => {
     expect((await download(page.assets.url(added.ref()))).equals(bytes)).toBe(true);
   }, 180_000);
 
-  it('busy servers, expired tokens, lost manifests and dead nodes only delay an upload (F3)', async () => {
+  it('busy servers, expired tokens, lost manifests and dead nodes only delay an upload (S31)', async () => {
     let tokens = 0;
     const token = (): string => server.token('ada', { number: tokens++ });
     const page = await open(await newProject(), 'ada', { url: [server.url, 'http://127.0.0.1:1'], token });
-    const answers = [refusal(429, 'rate_limited'), refusal(401, 'unauthenticated'), refusal(404, 'not_found'), refusal(503, 'unavailable')];
+    const answers = [
+      refusal(429, 'rate_limited'),
+      refusal(401, 'unauthenticated'),
+      refusal(404, 'not_found'),
+      refusal(503, 'unavailable'),
+    ];
     const requests: { url: string; token: string | null }[] = [];
     page.onPut = (url, { headers }) => {
       requests.push({ url, token: new Headers(headers).get('authorization') });
@@ -208,7 +219,7 @@ describe('failures', () => {
   it.each([
     ['over_quota', () => refusal(429, 'over_quota')],
     ['too_large', () => new Response('<h1>Request Entity Too Large</h1>', { status: 413 })],
-  ])('an upload that is rejected with %s keeps its files, and can be retried (F4)', async (code, answer) => {
+  ])('an upload that is rejected with %s keeps its files, and can be retried (S32)', async (code, answer) => {
     const page = await open(await newProject());
     const { assets } = page;
     page.onPut = answer;
@@ -221,19 +232,22 @@ describe('failures', () => {
     expect(String(await download(assets.url(added.ref())))).toBe('only copy');
   });
 
-  it('a file that changes before it is sent is rejected with its name (F4)', async () => {
+  it('a file that changes before it is sent is rejected with its name (S32)', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'sharelite-'));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     writeFileSync(join(folder, 'b'), 'before');
     const page = await open(await newProject());
     page.onPut = () => void writeFileSync(join(folder, 'b'), 'afterwards');
     const added = await page.assets.add({ 'a.bin': new Blob(['a']), 'b.bin': await openAsBlob(join(folder, 'b')) });
-    await expect(added.uploaded).rejects.toMatchObject({ code: 'unreadable_file', message: expect.stringContaining('b.bin') });
+    await expect(added.uploaded).rejects.toMatchObject({
+      code: 'unreadable_file',
+      message: expect.stringContaining('b.bin'),
+    });
   });
 });
 
 describe('rights', () => {
-  it('a URL ends with the access that it came from (F6)', async () => {
+  it('a URL ends with the access that it came from (S34)', async () => {
     const project = await newProject();
     const members = projects().members(project);
     await members.set('bob', { role: 'editor' });
@@ -249,6 +263,20 @@ describe('rights', () => {
     await expect(assets.add(new File(['b'], 'b.txt'))).rejects.toMatchObject({ code: 'forbidden' });
     await members.remove('bob');
     await expect.poll(() => url, SOON).toBeUndefined();
+  });
+
+  it('a role that hides something keeps the local file until its row is committed (J24)', async () => {
+    const project = await newProject();
+    await projects().members(project).set('sue', { role: 'surveyor' });
+    const { store, assets } = await open(project, 'sue');
+    const added = await assets.add(new File(['a'], 'a.txt'));
+    await added.uploaded;
+    let seen = assets.status(added.ref());
+    assets.subscribe(added.ref(), (status) => (seen = status));
+    expect(seen).toMatchObject({ state: 'local', progress: 1, url: expect.stringMatching(/^blob:/) });
+    store.set('layer/a', { model: added.ref() });
+    await expect.poll(() => seen.state, SOON).toBe('ready');
+    expect(String(await download(seen.url))).toBe('a');
   });
 
   it('an owner lists and removes assets', async () => {

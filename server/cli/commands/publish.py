@@ -44,7 +44,7 @@ FORMAT = 1
 LATEST = "latest.json"
 LATEST_MEMBERS = ("project", "epoch", "version", "seq", "size", "page_size", "hash", "role")
 #: The files that a page needs to read a published project, and to join the live one if its server can be reached.
-VIEWER = ("viewer.js", "viewer-worker.js", "sqlite3.wasm", "sharelite.js", "patterns.js", "sql-wasm.wasm")
+VIEWER = ("viewer.js", "viewer-worker.js", "sqlite3.wasm", "sharelite.js", "assets.js", "patterns.js", "sql-wasm.wasm")
 
 
 class _PublishedAssets(NamedTuple):
