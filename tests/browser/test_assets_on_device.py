@@ -179,7 +179,8 @@ def test_a_folder_dropped_offline_reaches_others_after_a_restart(site: Site, tmp
 
 def test_one_window_uploads_and_another_continues(site: Site) -> None:  # B19
     with site.browser() as browser:
-        first, second = site.window(browser, "bob"), site.window(browser, "bob")
+        first = site.window(browser, "bob")
+        second = site.window(browser, "bob")
         assert second.evaluate(UNSENT) == []
         held: list[object] = []
         first.route("**/assets/*/0", lambda route: held.append(route))

@@ -6,6 +6,12 @@ export const PIECE_BYTES = 4 * 2 ** 20;
 /** Sorted by path. */
 export type FileSizes = readonly (readonly [path: string, size: number])[];
 
+export interface HashedAsset {
+  id: string;
+  manifest: string;
+  content: AssetContent;
+}
+
 export class AssetContent {
   readonly paths: readonly string[];
   readonly size: number;

@@ -7,19 +7,13 @@
 import { sha256 } from '@noble/hashes/sha2.js';
 import { toHex } from '../capture/base64.js';
 import { invalid, StoreError } from '../errors.js';
-import { AssetContent, PIECE_BYTES } from './asset-content.js';
+import { AssetContent, PIECE_BYTES, type HashedAsset } from './asset-content.js';
 import { isValidPath } from './asset-ref.js';
 
 const MAX_FILES = 200_000;
 const MAX_PATH_BYTES = 1024;
 
 export type NamedBlob = readonly [path: string, content: Blob];
-
-export interface HashedAsset {
-  id: string;
-  manifest: string;
-  content: AssetContent;
-}
 
 /** Throws StoreError for paths that the server would reject, before any time is spent on hashing. */
 export function joinFiles(files: readonly NamedBlob[]): AssetContent {

@@ -6,7 +6,7 @@ import { readError } from '../sync/http.js';
 import type { Platform } from '../sync/platform.js';
 import type { AssetServer } from './asset-server.js';
 import type { AssetStatus } from './assets-api.js';
-import type { HashedAsset } from './manifest.js';
+import type { HashedAsset } from './asset-content.js';
 import { reasonOf } from './remote-assets.js';
 
 /** For all assets together. The server accepts four from one user. */

@@ -10,10 +10,10 @@ import { notFound, report, StoreError } from '../errors.js';
 import type { WindowChannel } from '../store/plugin-host.js';
 import type { AssetStatus } from './assets-api.js';
 import { LocalUrls } from './local-urls.js';
-import type { HashedAsset } from './manifest.js';
+import type { HashedAsset } from './asset-content.js';
 import type { PieceSender } from './piece-sender.js';
 import { reasonOf } from './remote-assets.js';
-import { StoredAssets, type StoredAsset } from './stored-assets.js';
+import { StoredAssets, type StoredAsset } from '../device/stored-assets.js';
 
 const TOPIC = 'assets';
 /** Milliseconds for which local URLs outlive their upload, so that loaders that have just got one can finish. */

@@ -25,7 +25,7 @@ export async function deviceCopy(
   const platform: DevicePlatform = createPlatform(overrides);
   // Loaded on demand, like in `openStore`.
   const { channelOf, copyName, ownWorker, userOf } = await import('./device.js');
-  const { deleteAssets, unsentAssets } = await import('../assets/stored-assets.js');
+  const { deleteAssets, unsentAssets } = await import('./stored-assets.js');
   const http = new Http(options, platform);
   const user = await userOf(options.device, http);
 

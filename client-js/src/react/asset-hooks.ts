@@ -3,7 +3,7 @@
 
 import { useMemo, useSyncExternalStore } from 'react';
 import type { AssetStatus } from '../assets/assets-api.js';
-import { assetSource } from '../bindings/asset-source.js';
+import { assetSource } from '../assets/asset-source.js';
 import { useStore } from './hooks.js';
 
 /** The URL and state of the file that a reference names. Without a reference, the state is `missing`. */

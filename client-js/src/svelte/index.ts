@@ -21,7 +21,7 @@ import type {
   Value,
 } from '../api.js';
 import type { AssetStatus } from '../assets/assets-api.js';
-import { assetSource } from '../bindings/asset-source.js';
+import { assetSource } from '../assets/asset-source.js';
 import { entryAt, writeInto } from '../bindings/entry.js';
 import { applySelection, type SelectionState } from '../bindings/selection.js';
 import {

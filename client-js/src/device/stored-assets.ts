@@ -3,9 +3,8 @@
  * into memory. Keys begin with the name of the copy on the device, which includes its user.
  */
 import type { UnsentEdit } from '../api.js';
-import { FORMAT } from '../device/device-messages.js';
-import { AssetContent, type FileSizes } from './asset-content.js';
-import type { HashedAsset } from './manifest.js';
+import { FORMAT } from './device-messages.js';
+import { AssetContent, type FileSizes, type HashedAsset } from '../assets/asset-content.js';
 
 const ASSETS = 'assets';
 /** Apart from the assets, because replacing a record would copy its bytes again. */

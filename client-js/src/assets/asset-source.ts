@@ -1,9 +1,9 @@
-/** The status of an asset's file for the frameworks. A module of its own, so that pages without assets do not load them. */
+/** The status of an asset's file, in the form that all frameworks can observe. */
 import type { Store } from '../api.js';
-import type { AssetStatus } from '../assets/assets-api.js';
-import { createAssets } from '../assets/assets.js';
+import type { AssetStatus } from './assets-api.js';
+import { createAssets } from './assets.js';
 import type { Viewer } from '../viewer/viewer-api.js';
-import type { ObservableValue } from './source.js';
+import type { ObservableValue } from '../bindings/source.js';
 
 export function assetSource<P>(store: Store<P> | Viewer, ref: string | null | undefined): ObservableValue<AssetStatus> {
   const assets = createAssets(store);
