@@ -1,0 +1,30 @@
+"""Every kept version can read its files after random operations, restores and kills. See `support/asset_model.py`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.support.asset_model import AssetModel
+from tests.support.asset_model_server import KilledModelServer, ModelServer
+
+BACKUPS = pytest.mark.parametrize("is_backup_shared", [False, True], ids=["separate", "same address"])
+
+
+@BACKUPS
+def test_kept_versions_can_read_their_files(tmp_path: Path, is_backup_shared: bool) -> None:  # J18, J25, J26, J27, J28
+    AssetModel(ModelServer(tmp_path, is_backup_shared), seed=int(is_backup_shared)).run(steps=58)
+
+
+@pytest.mark.long
+@BACKUPS
+@pytest.mark.parametrize("seed", range(2, 4))
+def test_kept_versions_can_read_their_files_after_kills(
+    tmp_path: Path, is_backup_shared: bool, seed: int
+) -> None:  # J28
+    server = KilledModelServer(tmp_path, is_backup_shared)
+
+    AssetModel(server, seed).run(steps=87, kill_probability=0.25)
+
+    assert server.kills
