@@ -124,8 +124,8 @@ class AssetCopies:
                 return
             self._require_room((ours | best_pins(added)).values())
             await self._put_pins(workspace, added)
-            new_ids = {pin.id for pin in added}
-            if replaced := [pin for pin in existing if pin.id in new_ids]:
+            names = {pin.id: pin.name for pin in added}  # an interrupted merge may have written them already
+            if replaced := [pin for pin in existing if names.get(pin.id, pin.name) != pin.name]:
                 await assets.unpin(workspace, replaced)
 
     async def _is_better(self, workspace: str, theirs: Pin, ours: Pin) -> bool:

@@ -117,6 +117,20 @@ def test_a_merge_replaces_an_unfinished_upload_of_the_same_files(origin: Project
     assert origin.download(MESH) == MESH.files
 
 
+def test_repeating_an_interrupted_merge_keeps_the_pin_that_it_had_written(
+    server: ServerThread, origin: ProjectAssets
+) -> None:  # J25
+    source, target = sorted([origin, origin.fork()], key=lambda each: each.project)  # the later home is preferred
+    target.missing(MESH)
+    source.set_layer("l", source.add(MESH).ref)
+    (pin,) = (server.app.settings.data / "assets/pins").glob(f"*/{source.project}/*")
+    (pin.parent.with_name(target.project) / pin.name).touch()
+
+    target.merge(source).raise_for_status()
+
+    assert target.download(MESH) == MESH.files
+
+
 def test_invented_ids_get_few_pins_and_do_not_displace_real_ones(origin: ProjectAssets) -> None:  # J18, J25
     origin.set_layer("l", " ".join(f"asset:{number:064x}/a" for number in range(5000)) + origin.add(PLAN).ref)
     fork = origin.fork()
