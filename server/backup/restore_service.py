@@ -190,14 +190,15 @@ class RestoreService:
             if other is None or (other.home != pin.home and not (await assets.state(workspace, other)).is_ready):
                 pins[pin.id] = pin
         own = {pin.name: pin for pin in present if pin.project == target.id}
-        if added := {id: pin for id, pin in pins.items() if pin.name not in own}:
-            size = pinned_bytes([*present, *added.values()]) - pinned_bytes(present)
+        if added := [pin for pin in pins.values() if pin.name not in own]:
+            size = pinned_bytes(present + added) - pinned_bytes(present)
             await assets.run(workspace, assets.require_free_space, size)
             try:
-                await assets.run(workspace, lambda: list(in_parallel(store.put_pin, added.values())))
+                await assets.run(workspace, lambda: list(in_parallel(store.put_pin, added)))
             finally:
-                assets.report_changed_pins(added.values())
-            await assets.unpin(workspace, [pin for pin in own.values() if pin.id in added])
+                assets.report_changed_pins(added)
+        if pins:  # also if an interrupted attempt has written them
+            await assets.unpin(workspace, [pin for name, pin in own.items() if name != pins[pin.id].name])
         return list(pins.values())
 
     async def _require_no_looser_roles(self, record: ProjectRecord) -> None:

@@ -243,3 +243,26 @@ def test_everything_is_restored_from_a_bucket_to_an_earlier_time(tmp_path: Path)
     with ServerThread(tmp_path / "new", assets=str(tmp_path / "shared")) as server:
         site = ProjectAssets(server.http, site.project)
         assert site.download(CLOUD) == CLOUD.files and PIECE < site.workspace_bytes() < 2 * PIECE
+
+
+def test_a_backup_at_the_address_of_the_assets_copies_nothing_and_keeps_deleted_ones(tmp_path: Path) -> None:  # J28
+    kept = tmp_path / "kept"
+    with serve(tmp_path, assets=f"file://{kept}/") as server:
+        site = ProjectAssets.create(server.http, "acme")
+        site.set_layer("l", site.add(PLAN).ref)
+        site.missing(MESH)
+        settle(server)
+        server.http.delete(f"/v1/projects/{site.project}").raise_for_status()
+        wait_for(lambda: not pinned(kept, site))
+        settle(server)
+    assert run("backup", "verify", kept).exit_code == 0, "an unfinished upload is no damage"
+
+    done = run("restore", tmp_path / "data", "--backup", kept, "--assets", kept, "--project", site.project)
+
+    assert done.exit_code == 0, done.output
+    with ServerThread(tmp_path / "data", assets=str(kept)) as server:
+        (restored,) = server.http.get("/v1/projects").json()["projects"]
+        assert ProjectAssets(server.http, restored["id"]).download(PLAN) == PLAN.files
+    for _ in range(2):
+        sweep(FolderStore(kept), BackupPolicy(days=0.0, grace_seconds=0.0))
+    assert [path.read_bytes() for path in kept.glob("assets/*/*/0")] == [b"plan"], "only the server collects assets"
