@@ -2,6 +2,7 @@
  * Generates a formily schema from the contract. formily's own keywords (`x-component`, `x-reactions`, `x-index` ...)
  * are kept.
  */
+import { defined } from '../defined.js';
 import { fieldsAt, type FieldNode } from '../forms/fields.js';
 
 /** A schema for `@formily/json-schema`. */
@@ -11,7 +12,7 @@ export type FormilySchema = Record<string, unknown>;
 export interface SchemaOptions {
   /**
    * Chooses the component of a property for which the contract names none. Default: the names of formily's component
-   * sets.
+   * sets, and for a file `AssetPicker`, which is in `sharelite/forms/react`.
    */
   component?: (node: FieldNode) => FormilySchema;
 }
@@ -55,7 +56,11 @@ function schemaOf(node: FieldNode, component: NonNullable<SchemaOptions['compone
 function defaultComponent(node: FieldNode): FormilySchema {
   if (node.kind === 'object') return {};
   const { minimum: min, maximum: max, step } = node;
-  const props = Object.fromEntries(Object.entries({ min, max, step }).filter(([, value]) => value !== undefined));
+  const props = defined(
+    node.format === 'asset'
+      ? { pattern: node.pattern, required: node.required, 'aria-label': node.title }
+      : { min, max, step },
+  );
   return {
     'x-decorator': 'FormItem',
     'x-component': componentName(node),
@@ -68,6 +73,7 @@ const MAX_SLIDER_RANGE = 10_000;
 
 function componentName({ kind, choices, format, minimum, maximum }: FieldNode): string {
   if (choices !== undefined) return 'Select';
+  if (format === 'asset') return 'AssetPicker';
   if (format === 'color') return 'ColorPicker';
   if (kind === 'boolean') return 'Switch';
   if (kind === 'list') return 'ArrayTable';

@@ -28,7 +28,10 @@ export interface FieldNode {
   choices?: Tree[];
   /** The table that this property refers to. */
   references?: string;
+  /** `asset` for a reference to a file; see `AssetField`. */
   format?: string;
+  /** The regular expression that a text must match. */
+  pattern?: string;
   /** Set for a shared text. Connect its input with `sharelite/text`. */
   sharedText?: 'plain' | 'rich';
   /** The `x-` keywords of the contract, except `x-sql`. */
@@ -116,6 +119,7 @@ function leafNode(leaf: Leaf): FieldNode {
       references: text(sqlOf(schema).references),
       choices: listedValues(schema)?.filter((value) => value !== null) as Tree[] | undefined,
       format: text(schema.format),
+      pattern: text(schema.pattern),
       sharedText: sqlOf(schema).sharedText as FieldNode['sharedText'],
     }),
     required: leaf.required && !leaf.nullable,
