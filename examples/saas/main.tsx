@@ -2,6 +2,7 @@
 import { useState, type ReactNode } from 'react';
 import { createRoot } from 'react-dom/client';
 import { newId, openStore } from 'sharelite';
+import { createAssets } from 'sharelite/assets';
 import { createProjects, readLink, type CurrentUser, type Project } from 'sharelite/projects';
 import { ShareDialog, StoreProvider, useList, useProjects, useStatus, useStore } from 'sharelite/react';
 
@@ -75,13 +76,35 @@ function ProjectList({ me }: { me: CurrentUser }) {
       <ul>
         {list.projects.map((project) => (
           <li key={project.id}>
-            <a href={`?project=${project.id}`}>{project.title}</a>
+            <a href={`?project=${project.id}`}>
+              {project.thumbnail && <img src={project.thumbnail} alt="" />}
+              {project.title}
+            </a>
             <small>{project.workspace === workspace ? project.role : `shared by ${project.workspace}`}</small>
           </li>
         ))}
       </ul>
       {list.hasMore && <button onClick={list.loadMore}>More</button>}
     </>
+  );
+}
+
+/** Sets the thumbnail of the project. */
+function PictureForm() {
+  const store = useStore();
+  async function save({ picture }: Record<string, unknown>) {
+    const added = await createAssets(store).add(picture as File);
+    await added.uploaded;
+    await projects.setThumbnail(store.project, added.ref());
+  }
+  return (
+    <details>
+      <summary>Picture in the overview</summary>
+      <Form action={save}>
+        <input name="picture" type="file" accept="image/*" aria-label="Picture file" required />
+        <button>Upload</button>
+      </Form>
+    </details>
   );
 }
 
@@ -120,6 +143,7 @@ function Editor({ project }: { project: Project }) {
           </li>
         ))}
       </ul>
+      {role === 'owner' && <PictureForm />}
       <ShareDialog projects={projects} project={project.id} open={isSharing} onClose={() => setSharing(false)} />
     </>
   );

@@ -65,6 +65,8 @@ export interface Project {
   title: string;
   name: string | null;
   meta: Record<string, unknown>;
+  /** The URL of the image that `meta.thumbnail` refers to. It works for at least a day. */
+  thumbnail?: string;
   /** The name of its contract; null if it has a contract of its own. */
   contract: string | null;
   /** Whether everyone who knows the id can read it, or the role of the contract that they get. */
@@ -216,6 +218,11 @@ export interface Projects {
   fork(project: string, options?: ForkOptions): Promise<Project>;
   /** Changes the title, name or metadata of a project, or whether it is public. */
   update(project: string, settings: ProjectSettings): Promise<Project>;
+  /**
+   * Sets `meta.thumbnail` to an image among the project's assets, or removes it. It reads the other metadata and writes
+   * them back, so a change of them at the same moment can be lost.
+   */
+  setThumbnail(project: string, ref: string | null): Promise<Project>;
   /** Deletes a project and its history. */
   remove(project: string): Promise<void>;
   /** The roles that the contract of a project defines, besides `reader`, `editor` and `owner`. */

@@ -11,6 +11,7 @@ import type {
   NewProject,
   Project,
   Projects,
+  ProjectSettings,
   ProjectsOptions,
 } from './projects-api.js';
 
@@ -31,6 +32,17 @@ export function projectsOn(http: Http, { randomHex }: Pick<Platform, 'randomHex'
     return http.json(method, `/projects/${pathSegment(await http.project({ project }))}${path}`, body);
   }
 
+  function withAbsoluteUrl(project: Project): Project {
+    const { thumbnail } = project;
+    if (thumbnail === undefined) return project;
+    // The server returns a path from its own root. A proxy may serve it below another path.
+    return { ...project, thumbnail: http.servers.base + thumbnail.slice(thumbnail.indexOf('/v1/assets/')) };
+  }
+
+  async function update(project: string, settings: ProjectSettings): Promise<Project> {
+    return withAbsoluteUrl(await request('PATCH', project, '', settings));
+  }
+
   async function me(): Promise<CurrentUser> {
     const { personal_workspace, can_create, ...user } = await http.json<WireUser>('GET', '/me');
     return { ...user, personalWorkspace: personal_workspace, canCreate: can_create };
@@ -45,7 +57,8 @@ export function projectsOn(http: Http, { randomHex }: Pick<Platform, 'randomHex'
   async function create({ workspace, id = randomHex(32), ...settings }: NewProject, from?: Origin): Promise<Project> {
     const path = `/workspaces/${pathSegment(workspace ?? (await defaultWorkspace(from)))}/projects`;
     // The id makes retries safe, also if another cluster node has to be asked.
-    return http.json('POST', path, { ...settings, from, id: [id.replaceAll('-', '').toLowerCase(), 1] });
+    const body = { ...settings, from, id: [id.replaceAll('-', '').toLowerCase(), 1] };
+    return withAbsoluteUrl(await http.json('POST', path, body));
   }
 
   return {
@@ -54,13 +67,17 @@ export function projectsOn(http: Http, { randomHex }: Pick<Platform, 'randomHex'
       const path = workspace === undefined ? '/projects' : `/workspaces/${pathSegment(workspace)}/projects`;
       const query = { q: search || undefined, sort, limit, after };
       const page = await http.json<{ projects: Project[]; next: string | null }>('GET', withQuery(path, query));
-      return { projects: page.projects, next: page.next ?? undefined };
+      return { projects: page.projects.map(withAbsoluteUrl), next: page.next ?? undefined };
     },
-    get: (project) => request('GET', project),
+    get: async (project) => withAbsoluteUrl(await request('GET', project)),
     create: (settings = {}) => create(settings),
     fork: async (project, { version, ...settings } = {}) =>
       create(settings, { project: await http.project({ project }), version }),
-    update: (project, settings) => request('PATCH', project, '', settings),
+    update,
+    async setThumbnail(project, ref) {
+      const { meta } = await request<Project>('GET', project);
+      return update(project, { meta: { ...meta, thumbnail: ref ?? undefined } });
+    },
     remove: (project) => request('DELETE', project),
     async roles(project) {
       const { document, hash } = await request<{ document: Schema; hash: string }>('GET', project, '/contract');
