@@ -173,6 +173,29 @@ function Version({
             <Rollback version={version} />
           </DialogButton>
         )}
+      </div>
+      <div className="row spread">
+        <form
+          className="row compare"
+          onSubmit={(event) => {
+            event.preventDefault();
+            setQuery({ from: String(new FormData(event.currentTarget).get('from')) });
+          }}
+        >
+          <label className="check soft">
+            {t('Changes since version')}
+            <input
+              key={from}
+              name="from"
+              type="number"
+              required
+              min={oldest}
+              max={newest}
+              defaultValue={from >= oldest ? from : undefined}
+            />
+          </label>
+          <button>{t('Compare')}</button>
+        </form>
         {project.role === 'owner' && version > oldest && (
           <DialogButton
             className="danger"
@@ -194,27 +217,6 @@ function Version({
           </DialogButton>
         )}
       </div>
-      <form
-        className="row compare"
-        onSubmit={(event) => {
-          event.preventDefault();
-          setQuery({ from: String(new FormData(event.currentTarget).get('from')) });
-        }}
-      >
-        <label className="check soft">
-          {t('Changes since version')}
-          <input
-            key={from}
-            name="from"
-            type="number"
-            required
-            min={oldest}
-            max={newest}
-            defaultValue={from >= oldest ? from : undefined}
-          />
-        </label>
-        <button>{t('Compare')}</button>
-      </form>
       {from >= oldest ? (
         <Diff from={from} to={version} />
       ) : (
