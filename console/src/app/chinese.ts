@@ -262,6 +262,42 @@ export const chinese = {
   'You are viewing version {n}. It is read-only.': '正在查看版本 {n}（只读）。',
   'Back to the current version': '回到当前版本',
 
+  // Files
+  Files: '文件',
+  '{n} file|{n} files': '{n} 个文件',
+  '{n} folder|{n} folders': '{n} 个文件夹',
+  'More than {n} files and folders': '超过 {n} 个文件和文件夹',
+  'No files yet': '还没有文件',
+  'Drop a file or a folder here: a model, a point cloud, a panorama. A property with "format": "asset" refers to it.':
+    '把模型、点云、全景图等文件或文件夹拖到这里。带有 "format": "asset" 的属性可以引用它们。',
+  'Only editors can list the files': '只有编辑者可以列出文件',
+  'Open a row to see the files that it refers to.': '打开一行即可查看它引用的文件。',
+  'Add file': '添加文件',
+  'Add folder': '添加文件夹',
+  'Drop a file or a folder to add it': '拖入文件或文件夹即可添加',
+  'Reading…': '正在读取…',
+  'On its way': '正在传输',
+  'Unknown file': '未知文件',
+  'Show the files': '查看其中的文件',
+  'Search by path': '按路径搜索',
+  'Copy the reference to {name}': '复制 {name} 的引用',
+  'Copy this reference': '请复制此引用',
+  'Use {name} as the thumbnail of the project': '将 {name} 用作项目的缩略图',
+  'Remove “{name}”?': '移除“{name}”？',
+  'All versions of this project lose it, even if rows refer to it. Forks keep it. It cannot be undone.':
+    '此项目的所有版本都将失去它，即使仍有行引用它。分叉不受影响。此操作无法撤销。',
+  Prune: '清理',
+  'Remove unused files': '清理不再使用的文件',
+  'Removes the files that no version of this project refers to. Forks keep theirs. It cannot be undone.':
+    '移除此项目的任何版本都没有引用的文件。分叉不受影响。此操作无法撤销。',
+  'Keep files that were added in the last days': '保留最近几天内添加的文件',
+  'Edits that are not sent yet, and open drafts, may refer to new files.':
+    '尚未发送的修改和未保存的草稿可能引用新文件。',
+  'There is nothing to remove.': '没有可清理的文件。',
+  'This removes {n} file or folder with {size}.|This removes {n} files and folders with {size}.':
+    '将移除 {n} 个文件或文件夹，共 {size}。',
+  'Removed {size}.': '已移除 {size}。',
+
   // History
   History: '历史',
   Version: '版本',

@@ -4,12 +4,13 @@ import type { ErrorLike } from 'sharelite/zh';
 import type { Leaf, OnDemandStore, Table } from 'sharelite/tables';
 import { fieldError, t } from '../app/text';
 import { useProject } from '../project/context';
+import { Icon } from '../ui/Icon';
 import { attempt, notify, notifyError } from '../ui/messages';
 import { Binary, isBinary, sizeOf } from './Binary';
 import { changeKey, setProperty } from './editing';
 import { Input, useReference } from './Input';
 import { equalTo, rowsHref, type Row } from './rows';
-import { fromText, isBoolean, propertyPath, toText } from './values';
+import { fromText, isAsset, isBoolean, propertyPath, toText } from './values';
 
 interface Props {
   table: Table;
@@ -143,6 +144,14 @@ export function Cell({ table, leaf, row, value, onDemand, at }: Props) {
 export function ValueText({ value, leaf, limit = 300 }: { value: Tree | undefined; leaf?: Leaf; limit?: number }) {
   if (value === null || value === undefined) return <span className="null">NULL</span>;
   const text = toText(value, leaf);
+  const [, id, path] = (leaf && isAsset(leaf) && /^asset:([0-9a-f]{6})[0-9a-f]{58}\/(.+)/.exec(text)) || [];
+  // The beginning of the id tells two versions of a file apart.
+  if (path)
+    return (
+      <span className="value" title={text}>
+        <Icon name="file" /> {path} <small className="soft">{id}</small>
+      </span>
+    );
   return (
     <span className={typeof value === 'number' || typeof value === 'bigint' ? 'value number' : 'value'}>
       {/^#[0-9a-f]{6}$/i.test(text) && <i className="swatch" style={{ background: text }} />}

@@ -1,5 +1,16 @@
 /** The form of a row, generated from the contract. */
-import { Fragment, useEffect, useId, useLayoutEffect, useMemo, useRef, useState, type ReactNode } from 'react';
+import {
+  Fragment,
+  lazy,
+  Suspense,
+  useEffect,
+  useId,
+  useLayoutEffect,
+  useMemo,
+  useRef,
+  useState,
+  type ReactNode,
+} from 'react';
 import { StoreError, type Key, type Tree, type ValidationError } from 'sharelite';
 import type { Field as BoundField } from 'sharelite/forms';
 import { useField } from 'sharelite/forms/react';
@@ -11,13 +22,15 @@ import { RowHistory } from '../history/changes';
 import { useProject } from '../project/context';
 import { Switcher } from '../ui/controls';
 import { Dialog, Form } from '../ui/Dialog';
-import { attempt, ErrorMessage, notify } from '../ui/messages';
+import { attempt, ErrorMessage, Loading, notify } from '../ui/messages';
 import { Binary, isBinary, sizeOf } from './Binary';
 import { insertsOf, updateOf, useLoadedRows } from './editing';
 import { Input, type InputProps } from './Input';
 import { keyGenerator } from './newKeys';
 import { cellValue, equalTo, rowsHref, whereKey, type Row } from './rows';
-import { fromText, inDisplayOrder, parseJson, propertyPath, toText, typeName } from './values';
+import { fromText, inDisplayOrder, isAsset, parseJson, propertyPath, toText, typeName } from './values';
+
+const FileInput = lazy(async () => ({ default: (await import('../files/FileInput')).FileInput }));
 
 interface RowProps {
   table: Table;
@@ -335,6 +348,7 @@ function Fields({ table, branch, render }: { table: Table; branch: Branch; rende
 /** `binary` replaces the input. */
 function Field({ children, binary, ...input }: InputProps & { binary: ReactNode }) {
   const id = useId();
+  const { onDemand } = useProject();
   const { leaf, error } = input;
   const { title, description } = leaf.schema as { title?: string; description?: string };
   const hints = [
@@ -348,7 +362,13 @@ function Field({ children, binary, ...input }: InputProps & { binary: ReactNode 
         <label htmlFor={id}>{leaf.name}</label>
         <small className="soft">{hints.filter(Boolean).join(' · ')}</small>
       </div>
-      {binary || <Input {...input} id={id} aria-describedby={`${id}-hint`} />}
+      {isAsset(leaf) && onDemand ? (
+        <Suspense fallback={<Loading />}>
+          <FileInput {...input} store={onDemand.store} aria-describedby={`${id}-hint`} />
+        </Suspense>
+      ) : (
+        binary || <Input {...input} id={id} aria-describedby={`${id}-hint`} />
+      )}
       <small id={`${id}-hint`} className={error ? 'error' : 'soft'}>
         {error ?? description}
       </small>

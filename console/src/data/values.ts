@@ -5,6 +5,7 @@ import { formatBytes, t } from '../app/text';
 
 export const propertyPath = (row: string, leaf: Leaf): string => [row, ...columnSegments(leaf.column)].join('/');
 export const isNumeric = ({ kinds }: Leaf): boolean => kinds.has('number') || kinds.has('integer');
+export const isAsset = ({ schema }: Leaf): boolean => schema.format === 'asset';
 export const isBoolean = ({ form, kinds }: Leaf): boolean => form === 'boolean' && kinds.size === 1;
 
 /** The key first, then the others by their depth, required ones first. */
@@ -15,6 +16,7 @@ export function inDisplayOrder(table: Table, leaves: Leaf[]): Leaf[] {
 }
 
 export function typeName(leaf: Leaf): string {
+  if (isAsset(leaf)) return 'asset';
   return leaf.form === 'base64'
     ? 'bytes'
     : leaf.form === 'json'
@@ -39,6 +41,7 @@ export function fromText(text: string, leaf: Leaf): Tree {
     return leaf.type === 'TEXT' &&
       leaf.form === 'plain' &&
       !choices &&
+      !isAsset(leaf) &&
       ((leaf.required && !leaf.nullable) || leaf.default !== undefined)
       ? ''
       : null;

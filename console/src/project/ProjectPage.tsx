@@ -1,4 +1,4 @@
-import { useEffect, useMemo } from 'react';
+import { lazy, Suspense, useEffect, useMemo } from 'react';
 import { createHistory } from 'sharelite';
 import { RejectedEditList, StoreProvider, SyncStatus, useStatus, useUndo } from 'sharelite/react';
 import type { OnDemandStore } from 'sharelite/tables';
@@ -23,8 +23,11 @@ import { LeaveProject, SettingsPage } from './SettingsPage';
 import { ShareButton } from './ShareButton';
 import { ViewAsPage } from './ViewAsPage';
 
+const FilesPage = lazy(async () => ({ default: (await import('../files/FilesPage')).FilesPage }));
+
 const SECTIONS = [
   { name: 'data', label: 'Data', icon: 'table', Page: DataPage },
+  { name: 'files', label: 'Files', icon: 'file', Page: FilesPage },
   { name: 'history', label: 'History', icon: 'history', Page: HistoryPage },
   { name: 'contract', label: 'Contract', icon: 'contract', Page: ContractPage },
   { name: 'sql', label: 'SQL', icon: 'sql', Page: SqlPage },
@@ -86,7 +89,7 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
       <title>{`${titleOf(project)} · Sharelite`}</title>
       <aside>
         <nav aria-label={titleOf(project)}>
-          {SECTIONS.map(({ name, label, icon }) => (
+          {SECTIONS.filter(({ name }) => isEditor || name !== 'files').map(({ name, label, icon }) => (
             <a key={name} href={href(`projects/${id}/${name}`)} aria-current={name === section.name}>
               <Icon name={icon} />
               {t(label)}
@@ -144,7 +147,9 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
         ) : schema ? (
           <ProjectContext value={{ project, schema, history, onDemand, isEditor }}>
             <ErrorBoundary key={`${section.name} ${query.table}`}>
-              <section.Page />
+              <Suspense fallback={<Loading />}>
+                <section.Page />
+              </Suspense>
             </ErrorBoundary>
           </ProjectContext>
         ) : (

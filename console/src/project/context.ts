@@ -7,6 +7,7 @@ import { createContext, useContext, useEffect, useMemo, useRef, useState } from 
 import type { History, Store } from 'sharelite';
 import { openOnDemandStore, readContract, type Contract, type OnDemandStore } from 'sharelite/tables';
 import { clientOptions, json, queries, type ProjectInfo } from '../app/api';
+import { unfinishedUploads } from '../files/uploads';
 import { notifyError } from '../ui/messages';
 
 export interface Reference {
@@ -100,13 +101,13 @@ export function useOnDemandStore(id: string, isEnabled: boolean): { onDemand?: O
   return state;
 }
 
-/** Warns before the tab is closed with unsent edits. Returns a function that closes the store once they are sent. */
+/** Warns before the tab is closed with unsent edits or files. Returns a function that closes the store after them. */
 function protectEdits(store: Store): () => void {
   const warn = (event: Event) => {
-    if (store.status.pending > 0) event.preventDefault();
+    if (store.status.pending > 0 || unfinishedUploads(store).length > 0) event.preventDefault();
   };
   addEventListener('beforeunload', warn);
-  return () => {
+  const close = () => {
     const closeIfSent = () => {
       if (store.status.pending > 0) return;
       unsubscribe();
@@ -115,8 +116,11 @@ function protectEdits(store: Store): () => void {
       setTimeout(() => store.close());
     };
     const unsubscribe = store.on('status', closeIfSent);
-    store.on('rejected', ({ rejection }) => notifyError(rejection));
     closeIfSent();
+  };
+  return () => {
+    store.on('rejected', ({ rejection }) => notifyError(rejection));
+    void Promise.all(unfinishedUploads(store).map((upload) => upload.catch(notifyError))).then(close);
   };
 }
 

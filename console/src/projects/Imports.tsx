@@ -1,9 +1,10 @@
-import { useEffectEvent, useLayoutEffect, useRef, useState } from 'react';
+import { useRef, useState } from 'react';
 import { newId } from 'sharelite';
 import { queries, request } from '../app/api';
 import { shared } from '../app/state';
 import { t } from '../app/text';
 import { Dialog, Form } from '../ui/Dialog';
+import { DropZone } from '../ui/DropZone';
 import { Icon } from '../ui/Icon';
 import { ErrorMessage } from '../ui/messages';
 import { useWorkspaces } from '../workspaces/workspaces';
@@ -60,24 +61,7 @@ export function ImportButton({ workspace }: { workspace: string | undefined }) {
     if (isSimple && workspace === undefined) added.forEach(({ file }) => void start(file, { name: stemOf(file) }));
     else setWaiting((before) => [...before, ...added]);
   };
-  const onDrop = useEffectEvent(accept);
   const input = useRef<HTMLInputElement>(null);
-  const [depth, setDepth] = useState(0);
-  useLayoutEffect(() => {
-    const controller = new AbortController();
-    const handle = (event: DragEvent) => {
-      if (!event.dataTransfer?.types.includes('Files')) return;
-      event.preventDefault();
-      if (event.type === 'dragenter') setDepth((before) => before + 1);
-      if (event.type === 'dragleave') setDepth((before) => before - 1);
-      if (event.type !== 'drop') return;
-      setDepth(0);
-      onDrop(event.dataTransfer.files);
-    };
-    for (const type of ['dragenter', 'dragover', 'dragleave', 'drop'] as const)
-      addEventListener(type, handle, { signal: controller.signal });
-    return () => controller.abort();
-  }, []);
   return (
     <>
       <input
@@ -112,7 +96,7 @@ export function ImportButton({ workspace }: { workspace: string | undefined }) {
           </Form>
         </Dialog>
       )}
-      {depth > 0 && <div className="drop-zone">{t('Drop SQLite files to import them')}</div>}
+      <DropZone label={t('Drop SQLite files to import them')} onDrop={({ files }) => accept(files)} />
     </>
   );
 }

@@ -2,6 +2,7 @@ import { useState } from 'react';
 import {
   projectsClient,
   nameIn,
+  SERVER,
   statusOf,
   titleOf,
   useContracts,
@@ -13,7 +14,7 @@ import { href, route, setQuery } from '../app/route';
 import { PageError } from '../app/SignIn';
 import { formatBytes, formatDate, formatTime, t } from '../app/text';
 import { parseObject } from '../data/values';
-import { Avatars, MoreButton, SearchBox } from '../ui/controls';
+import { Avatars, MoreButton, Preview, SearchBox } from '../ui/controls';
 import { DialogButton, Form, type ReadField } from '../ui/Dialog';
 import { Icon } from '../ui/Icon';
 import { Empty, ErrorMessage, Loading } from '../ui/messages';
@@ -157,6 +158,9 @@ function SortHeader({
   );
 }
 
+/** The server returns a path from its own root. A proxy may serve it below another path. */
+const onServer = (url: string): string => SERVER + url.slice(url.indexOf('v1/assets/'));
+
 function ProjectRow({ project, workspace }: { project: ProjectInfo; workspace: string | undefined }) {
   const details = [
     workspace,
@@ -166,6 +170,7 @@ function ProjectRow({ project, workspace }: { project: ProjectInfo; workspace: s
   return (
     <tr>
       <td>
+        {project.thumbnail && <Preview url={onServer(project.thumbnail)} icon="image" />}
         <a href={href(`projects/${project.id}`)}>{titleOf(project)}</a>{' '}
         {project.public && <span className="badge">{t('public')}</span>}
         <small className={project.problem ? 'error' : 'soft'}>

@@ -4,6 +4,10 @@ const CIRCLE = 'M8 2a6 6 0 1 0 0 12A6 6 0 0 0 8 2';
 const PATHS = {
   table: 'M2 3h12v10H2zM2 6.5h12M6 3v10',
   workspace: 'M2 3.5h4.5L8 5.5h6v7H2z',
+  file: 'M4 2h5l3.5 3.5V14H4zM9 2v3.5h3.5',
+  image: 'M2 3h12v10H2zM2 11l3.5-3.5L9 11l2-2 3 3M10.5 6h.01',
+  copy: 'M6 6h7.5v7.5H6zM10 3.5v-1H2.5V10h1',
+  trash: 'M2.5 4.5h11M6 4.5v-2h4v2M4 4.5l.5 9h7l.5-9',
   history: `${CIRCLE}M8 5v3l2 2`,
   contract: 'M2 2h5v4H2zM9 10h5v4H9zM4.5 6v6H9',
   sql: 'M3 4l4 4-4 4M9 12h4',

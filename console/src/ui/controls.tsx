@@ -2,6 +2,7 @@ import { useMutation, type UseInfiniteQueryResult } from '@tanstack/react-query'
 import { useEffect, useEffectEvent, useState, type ComponentProps } from 'react';
 import { nameIn, type ProjectInfo } from '../app/api';
 import { t, userLabel, type Message } from '../app/text';
+import { Icon, type IconName } from './Icon';
 import { ErrorMessage, Loading, notifyError } from './messages';
 
 /** A button that is busy while its action runs, and reports a failure. */
@@ -81,6 +82,20 @@ export function SearchBox({
       value={draft ?? value}
       onChange={({ target }) => setDraft(target.value)}
     />
+  );
+}
+
+/** A small image, or an icon if there is none or it cannot be loaded. */
+export function Preview({ url, icon }: { url: string | undefined; icon: IconName }) {
+  const [failed, setFailed] = useState<string>();
+  return (
+    <span className="preview">
+      {url && url !== failed ? (
+        <img src={url} alt="" loading="lazy" onError={() => setFailed(url)} />
+      ) : (
+        <Icon name={icon} />
+      )}
+    </span>
   );
 }
 
