@@ -15,9 +15,12 @@ from base64 import b64encode
 from collections.abc import Callable
 from pathlib import Path
 
+import httpx
 from playwright.sync_api import Browser, Page, ViewportSize, sync_playwright
 
 from scripts.browser import FLAGS, find
+from tests.support.project_assets import AssetFiles, ProjectAssets
+from tests.support.sample_files import SITE, landscape
 from tests.support.scene_editor import Scene
 from tests.support.server_process import ROOT, RunningServer
 from tests.support.web_console import button, follow
@@ -164,6 +167,27 @@ def console_history(stage: Stage) -> Page:
     return page
 
 
+def console_files(stage: Stage) -> Page:
+    """The files of a project in the console. One is still on its way."""
+    with httpx.Client(base_url=stage.url) as http:
+        created = http.post("/v1/workspaces/default/projects", json={"title": "Harbour survey", "contract": SITE})
+        assets = ProjectAssets(http, created.json()["id"])
+        scan = AssetFiles({"pier.copc.laz": bytes(11 << 20)})
+        assets.missing(scan)
+        assets.put_piece(scan, 0)
+        assets.add({"crane.glb": bytes(2_400_000)})
+        assets.add({"north-panorama.png": landscape(400, 220, (240, 160, 110), (90, 70, 110))})
+        assets.add({"hall.gltf": b"{}", **{f"textures/{number}.ktx2": bytes(90_000) for number in range(23)}})
+        assets.add({"east-panorama.png": landscape(400, 220, (90, 150, 220), (130, 125, 80))})
+        assets.add({"overview.png": landscape(400, 220)})
+    page = stage.browser.new_context(viewport=LOW).new_page()
+    page.goto(f"{stage.url}/#/projects/{assets.project}/files")
+    page.get_by_text("Online").wait_for()
+    page.get_by_role("listitem", name="overview.png").wait_for()
+    page.wait_for_function("() => [...document.images].every((image) => image.complete)")
+    return page
+
+
 def windows(stage: Stage) -> Page:
     """Three windows of Ada, who has changed an icon in a draft, above two windows of Mira."""
     ada = stage.enter("Ada", LOW)
@@ -194,6 +218,7 @@ SCREENSHOTS: dict[str, Callable[[Stage], Page]] = {
     "panel": panel,
     "console": console,
     "console-history": console_history,
+    "console-files": console_files,
     "windows": windows,
 }
 

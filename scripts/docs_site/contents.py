@@ -26,6 +26,7 @@ NAVIGATION = {
         "client-js/README.md": ("Browser client", "浏览器客户端"),
         "docs/devtools.md": ("Inspector", "调试面板"),
         "docs/shared-text.md": ("Shared text", "协同文本"),
+        "docs/files.md": ("Files", "文件"),
         "docs/models.md": ("Pydantic and Zod", "Pydantic 与 Zod"),
         "docs/changing-the-contract.md": ("Changing the contract", "修改数据契约"),
         "docs/login.md": ("Your own login", "接入登录系统"),

@@ -47,7 +47,9 @@ VALUE_KEYWORDS: Keywords = {
     ),
     "format": Keyword(
         '"color": {"type": "string", "format": "color"}',
-        "Forms can choose an input for it, here a color picker. The value is not checked; use `pattern` for that.",
+        "Forms can choose an input for it, here a color picker. The value is not checked; use `pattern` for that. "
+        "`asset` marks a reference to a [file](files.md): forms show a file field, and a role gets the files of the "
+        "rows that it sees.",
     ),
     "$ref": Keyword(
         '"name": {"$ref": "#/$defs/name"}',

@@ -6,12 +6,14 @@ import re
 import shlex
 import subprocess
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from playwright.sync_api import Page, expect
 
 from tests.browser.conftest import TIMEOUT, Open
 from tests.support.command_line import output_of
+from tests.support.sample_files import landscape, write_files
 from tests.support.server_process import ROOT, ExampleServer
 
 GUIDE = (ROOT / "docs/saas.md").read_text("utf-8")
@@ -76,3 +78,14 @@ def test_a_project_is_shared_with_another_customer_and_a_visitor(site: SaasServe
     dialog.get_by_role("button", name="Remove li").click()
     for page in (visitor, li):
         expect(page.get_by_role("alert")).to_be_visible()
+
+
+def test_the_owner_gives_a_project_a_picture(site: SaasServer, open_window: Open, tmp_path: Path) -> None:  # G17
+    li = log_in(open_window(f"{site.url}/app/"), "li", "bai")
+    add(li, "Title of a new list", "Quarry")
+    li.get_by_text("Picture in the overview").click()
+    li.get_by_label("Picture file").set_input_files(write_files(tmp_path, {"a.png": landscape()}) / "a.png")
+    with li.expect_response(lambda response: response.request.method == "PATCH"):
+        li.get_by_role("button", name="Upload").click()
+    li.get_by_role("link", name="All lists").click()
+    expect(li.get_by_role("link", name="Quarry").locator("img")).to_have_js_property("naturalWidth", 8)

@@ -1,22 +1,27 @@
-/** Prints a page of this folder, such as text-page.js, as one script. */
+/** Prints a page of this folder, such as text-page.js, as one script. Then comes the guide whose samples it imports. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'vite';
 
 const here = (path) => join(import.meta.dirname, path);
-const blocks = readFileSync(here('../../../docs/shared-text.md'), 'utf8').matchAll(/```js\n([\s\S]*?)```/g);
-const samples = new Map([...blocks].map(([, code], number) => [here(`sample-${number}`), code]));
+const [page, guide = 'shared-text.md'] = process.argv.slice(2);
+const blocks = readFileSync(here(`../../../docs/${guide}`), 'utf8').matchAll(/```jsx?\n([\s\S]*?)```/g);
+const samples = new Map([...blocks].map(([, code], number) => [here(`sample-${number}.jsx`), code]));
 const [{ output }] = await build({
   configFile: false,
   logLevel: 'error',
   define: { 'process.env.NODE_ENV': '"development"' },
   plugins: [
-    { name: 'samples', resolveId: (id) => (samples.has(here(id)) ? here(id) : null), load: (id) => samples.get(id) },
+    {
+      name: 'samples',
+      resolveId: (id) => (samples.has(here(`${id}.jsx`)) ? here(`${id}.jsx`) : null),
+      load: (id) => samples.get(id),
+    },
   ],
   build: {
     write: false,
     minify: false,
-    lib: { entry: here(process.argv[2]), formats: ['es'] },
+    lib: { entry: here(page), formats: ['es'] },
     rolldownOptions: { output: { codeSplitting: false } },
   },
 });

@@ -42,6 +42,15 @@ describe('a formily schema', () => {
     });
     expect(JSON.stringify(formilySchema(document, 'sign/1'))).not.toContain('x-sql');
   });
+
+  it('names the file picker for an asset, with its pattern (G14)', () => {
+    const properties = { id: { type: 'string' }, model: { type: 'string', format: 'asset', pattern: '\\.glb$' } };
+    const document = { properties: { layer: { type: 'array', items: { type: 'object', properties } } } };
+    expect(formilySchema(document, 'layer/1/model')).toMatchObject({
+      'x-component': 'AssetPicker',
+      'x-component-props': { pattern: '\\.glb$', required: false, 'aria-label': 'Model' },
+    });
+  });
 });
 
 describe('a formily form', () => {
