@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from sharelite.config import BackupPolicy, SnapshotPolicy
 from sharelite.storage.folder_store import open_store
 from tests.support.backup_stores import wait_for_backup
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
+from tests.support.project_assets import LAYERS, ProjectAssets
 from tests.support.replicas import push, texts, write
 from tests.support.waiting import wait_for
 
@@ -23,7 +25,11 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessClust
     folder = tmp_path_factory.mktemp("cluster")
     snapshots = SnapshotPolicy(quiet_seconds=0.05, min_interval_seconds=0.0)
     with in_process_cluster(
-        folder, backup=str(folder / "kept"), backup_policy=FAST_BACKUP, snapshots=snapshots
+        folder,
+        assets=str(folder / "assets"),
+        backup=str(folder / "kept"),
+        backup_policy=FAST_BACKUP,
+        snapshots=snapshots,
     ) as created:
         yield created
 
@@ -62,3 +68,18 @@ def test_a_restored_project_exists_on_every_node(cluster: InProcessCluster) -> N
     assert {cluster.node(node).divergence.withdrawn_count for node in "abc"} == {0}
     again = cluster["b"].http.post(f"/v1/projects/{created.json()['id']}/mutations", json=push("text 2", counter=2))
     assert (again.status_code, again.json()["version"]) == (200, 3)
+
+
+def test_a_restored_project_has_its_assets_on_every_node(cluster: InProcessCluster) -> None:  # J28
+    project = cluster.project(contract=LAYERS)
+    original = ProjectAssets(cluster["b"].http, project)
+    plan = original.add({"plan.png": b"plan"})
+    wait_for_backup(open_store(str(cluster.folder / "kept")), project, original.set_layer("l", plan.ref))
+    wait_for(lambda: list(cluster.folder.glob(f"kept/pins/*/{project}/*")))
+    shutil.rmtree(cluster.folder / "assets" / "assets" / project)
+
+    created = cluster["c"].http.post("/v1/backup/restore", json={"project": project, "name": "with its plan"})
+
+    assert created.status_code == 201, created.text
+    for node in "abc":
+        assert ProjectAssets(cluster[node].http, created.json()["id"]).download(plan) == plan.files
