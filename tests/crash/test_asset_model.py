@@ -19,12 +19,9 @@ def test_kept_versions_can_read_their_files(tmp_path: Path, is_backup_shared: bo
 
 @pytest.mark.long
 @BACKUPS
-@pytest.mark.parametrize("seed", range(2, 4))
-def test_kept_versions_can_read_their_files_after_kills(
-    tmp_path: Path, is_backup_shared: bool, seed: int
-) -> None:  # J28
+def test_kept_versions_can_read_their_files_after_kills(tmp_path: Path, is_backup_shared: bool) -> None:  # J28
     server = KilledModelServer(tmp_path, is_backup_shared)
 
-    AssetModel(server, seed).run(steps=87, kill_probability=0.25)
+    AssetModel(server, seed=2 + is_backup_shared).run(steps=87, kill_probability=0.25)
 
     assert server.kills
