@@ -112,7 +112,8 @@ export class PieceSender {
         ...(token && { Authorization: `Bearer ${token}` }),
       };
       const timeout = TIMEOUT_MS + TIMEOUT_MS_PER_BYTE * body.length;
-      const response = await this.platform.fetch(url, { method: 'PUT', headers, body }, timeout);
+      // Chromium sends a Blob many times faster than an array.
+      const response = await this.platform.fetch(url, { method: 'PUT', headers, body: new Blob([body]) }, timeout);
       const { status } = response;
       if (status === 204) return { kind: 'accepted', missing: [] };
       if (response.ok)
