@@ -29,6 +29,7 @@ export interface FieldData {
   editors: { client: string; user?: string }[];
 }
 
+/** Options of `bindForm`. */
 export interface FormOptions extends DraftOptions {
   /** Whether to collect input in a draft. If false, each input is a mutation. Default: true. */
   draft?: boolean;
@@ -36,6 +37,7 @@ export interface FormOptions extends DraftOptions {
   form?: Form;
 }
 
+/** A formily form that is bound to a row (`bindForm`). */
 export interface BoundForm {
   readonly form: Form;
   readonly draft: Draft | undefined;

@@ -21,6 +21,7 @@ import { defined } from '../defined.js';
 import type { Entered } from '../typed.js';
 import { fieldsAt, plainPath, type FieldNode } from './fields.js';
 
+/** Another user whose focus is on a field. */
 export interface Editor {
   client: string;
   user?: string;
@@ -28,6 +29,7 @@ export interface Editor {
   name?: string;
 }
 
+/** What a form shows for a property. */
 export interface FieldState<T = Tree> {
   /**
    * The value with defaults filled in, or undefined if there is none. While the user types, the text as typed, even if
@@ -50,6 +52,7 @@ export interface FieldState<T = Tree> {
   readOnly: boolean;
 }
 
+/** A property that is bound to a form (`bindField`). */
 export interface Field<T = Tree> extends ObservableValue<FieldState<T>> {
   /** The path with one segment per name, as in conflicts and validation errors. */
   readonly path: string;
@@ -68,6 +71,7 @@ export interface Field<T = Tree> extends ObservableValue<FieldState<T>> {
   blur(): void;
 }
 
+/** Options of `bindField`. */
 export interface FieldOptions {
   draft?: Draft | undefined;
   /**
