@@ -21,6 +21,7 @@ from rich.console import Console
 from rich.table import Table
 
 from . import (
+    assets,
     browser,
     calls,
     catalog,
@@ -65,6 +66,7 @@ SECTIONS = {
     "Snapshots and history": (snapshots, history),
     "Scopes": (scopes,),
     "Import and export": (import_export,),
+    "Assets": (assets,),
     "Cluster": (cluster, raft),
     "Browser": (browser, size, demo, device, editor, viewer),
     "Other systems": (etcd, hocuspocus),
@@ -74,6 +76,8 @@ BENCHMARKS = {
     for section, modules in SECTIONS.items()
     for module in modules
 }
+#: The options that make a run shorter.
+SIZES = ("runs", "seconds", "history", "projects", "megabytes", "asset_megabytes", "uploads")
 PAGE = Path(__file__).parent / "README.md"
 COLUMNS = (*HEADINGS, "date")
 MARKERS = ("<!-- table -->\n", "<!-- end of table -->")
@@ -94,23 +98,21 @@ def main() -> int:
     options.add_argument(
         "--megabytes", type=int, default=defaults.megabytes, help="size of the projects in `snapshots` and `scopes`"
     )
+    options.add_argument(
+        "--asset-megabytes", type=int, default=defaults.asset_megabytes, help="size of the file in `assets`, in MiB"
+    )
+    options.add_argument("--uploads", type=int, default=defaults.uploads, help="uploads at once in `assets`")
     options.add_argument("--full", action="store_true", help="a joining node fetches 1 GB instead of 200 MB")
     options.add_argument("--write", action="store_true", help="update README.md even after a short or slow run")
     args = options.parse_args()
-    requested = (args.runs, args.seconds, args.history, args.projects, args.megabytes, args.full)
+    requested = {name: getattr(args, name) for name in SIZES}
     with tempfile.TemporaryDirectory(prefix="sharelite-bench-") as folder:
-        bench = Bench(Path(folder), *requested)
+        bench = Bench(Path(folder), full=args.full, **requested)
         before = relative_speed()
         results = run(args.benchmarks or BENCHMARKS, bench)
     speed = min(before, relative_speed())
     show(results, speed)
-    has_defaults = requested[:-1] == (
-        defaults.runs,
-        defaults.seconds,
-        defaults.history,
-        defaults.projects,
-        defaults.megabytes,
-    )
+    has_defaults = all(value == getattr(defaults, name) for name, value in requested.items())
     if args.write or (has_defaults and speed >= MIN_SPEED):
         write(results, speed)
     return 1 if any(figure.verdict == "fail" for figures in results.values() for figure in figures) else 0

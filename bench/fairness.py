@@ -57,7 +57,15 @@ def latency_ratio(bench: Bench, load: Load) -> float:
 
 
 def slowdown(bench: Bench, server: RunningServer, quiet: str, load: Load, busy: str, token: str | None = None) -> float:
-    alone = median_write(server, quiet, bench.seconds, token)
+    alone, under_load = write_latencies(bench, server, quiet, load, busy, token)
+    return statistics.median(under_load) / statistics.median(alone)
+
+
+def write_latencies(
+    bench: Bench, server: RunningServer, quiet: str, load: Load, busy: str, token: str | None
+) -> tuple[list[float], list[float]]:
+    """The seconds of each write to the quiet project, without the load and with it."""
+    alone = timed_writes(server, quiet, bench.seconds, token)
     context = multiprocessing.get_context("spawn")
     started = context.Event()
     done = context.Event()
@@ -65,15 +73,15 @@ def slowdown(bench: Bench, server: RunningServer, quiet: str, load: Load, busy: 
     writers.start()
     try:
         assert started.wait(180), "the writers did not start"
-        under_load = median_write(server, quiet, bench.seconds, token)
+        under_load = timed_writes(server, quiet, bench.seconds, token)
     finally:
         done.set()
         writers.join()
     assert writers.exitcode == 0, "a writer failed"
-    return under_load / alone
+    return alone, under_load
 
 
-def median_write(server: RunningServer, project: str, seconds: float, token: str | None) -> float:
+def timed_writes(server: RunningServer, project: str, seconds: float, token: str | None) -> list[float]:
     client = new_client()
     ws = BlockingWebSocket(server.port, project, client, token)
     mine = client.encode()
@@ -89,7 +97,7 @@ def median_write(server: RunningServer, project: str, seconds: float, token: str
         latencies.append(time.perf_counter() - start)
         time.sleep(PAUSE)
     ws.close()
-    return statistics.median(latencies)
+    return latencies
 
 
 def run(load: Load, port: int, project: str, started: Event, done: Event) -> None:

@@ -55,6 +55,8 @@ class Bench:
     history: int = 1_000_000
     projects: int = 10_000
     megabytes: int = 1_000
+    asset_megabytes: int = 5_120
+    uploads: int = 1_000
     #: Whether figures that take minutes run at their full size.
     full: bool = False
     _directories: int = field(default=0, init=False)
