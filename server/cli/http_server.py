@@ -22,6 +22,7 @@ from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIO
 from websockets.frames import Frame
 
 from ..api.http import error_responses
+from ..api.http.request_body import DISCARD_BODY
 from ..config import KIB, Limits
 from ..platforms import system
 from ..processes.budget import FREE_BYTES
@@ -110,6 +111,10 @@ class HttpProtocol(HttpToolsProtocol):
         self._limit.set_busy(self.transport, True)
         self._cancel(self._head_timer)
         super().on_headers_complete()
+
+    def on_body(self, body: bytes) -> None:
+        if not self.scope.get(DISCARD_BODY):
+            super().on_body(body)
 
     def on_message_complete(self) -> None:
         super().on_message_complete()

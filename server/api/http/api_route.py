@@ -34,6 +34,7 @@ from .request_body import BinaryBody, JsonBody, query, read_json
 from .responses import json_response
 
 PROJECT = "/v1/projects/{project}"
+ASSET_PIECE = PROJECT + "/assets/{asset}/{piece:int}"
 WORKSPACE = "/v1/workspaces/{workspace}"
 SIGNED_ACTIONS = (ProjectAction.READ_SNAPSHOT, ProjectAction.READ_ASSET)
 Handler = TypeVar("Handler", bound=Callable[..., Awaitable[Any]])
@@ -136,8 +137,9 @@ class ApiRoute(Route):
         self.action = action
         self.handler = handler
         #: Not the operator's routes, nor snapshots and assets, which a viewer reads in many small requests.
-        self._takes_turns = path.startswith(PROJECT) or not (
-            action.role == "admin" or isinstance(action, ProjectAction)
+        #: Pieces of assets take their turns later: each would wait with 256 KiB of its body, even if it is refused.
+        self._takes_turns = path != ASSET_PIECE and (
+            path.startswith(PROJECT) or not (action.role == "admin" or isinstance(action, ProjectAction))
         )
         hints = get_type_hints(handler, include_extras=True)
         self.query: type[Struct] | None = hints.get("query")

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+import io
+from collections.abc import Awaitable, Callable
 from typing import Annotated, Generic, TypeVar
 
 import msgspec
@@ -17,6 +18,7 @@ from .backend import backend
 from .error_responses import HttpError
 
 T = TypeVar("T")
+Pause = Callable[[], Awaitable[None]]
 Decoded = TypeVar("Decoded")
 #: Numbers that JavaScript represents exactly; a version that exists is at least 1.
 NonNegative = Annotated[int, Meta(ge=0, lt=SAFE_INTEGER)]
@@ -31,6 +33,8 @@ MIN_BYTES_PER_SECOND = 100 * 1024
 LARGE_BYTES = 256 * 1024
 DRAIN_BYTES = 64 * 1024 * 1024
 DRAIN_SECONDS = 10.0
+#: Scope key. If it is true, our HTTP server drops the rest of the body as it arrives, instead of buffering it.
+DISCARD_BODY = "sharelite.discard_body"
 
 
 class VersionQuery(Struct):
@@ -65,14 +69,14 @@ class BinaryBody:
         if not self._is_read and "expect" not in self._request.headers:
             await _drain(self._request)
 
-    async def read(self, limit: int) -> bytes:
-        """Raises TooLarge, HttpError."""
+    async def read(self, limit: int, pause: Pause | None = None) -> bytes:
+        """`pause`: awaited after each chunk. Raises TooLarge, HttpError."""
         request = self._request
         kind = request.headers.get("content-type", "").partition(";")[0].strip().lower()
         if kind != "application/octet-stream":
             raise HttpError("unsupported_media_type", "the body must be application/octet-stream")
         self._is_read = True
-        return await collect(request, limit, backend(request).settings.limits.body_seconds)
+        return await collect(request, limit, backend(request).settings.limits.body_seconds, pause)
 
 
 async def read_json(request: Request, kind: type[T], empty: T | None) -> T:
@@ -116,11 +120,11 @@ async def read(request: Request, limit: int, seconds: float) -> bytes:
     return raw
 
 
-async def collect(request: Request, limit: int, seconds: float) -> bytes:
+async def collect(request: Request, limit: int, seconds: float, pause: Pause | None = None) -> bytes:
     """Read a body of any type. Raises TooLarge, Unavailable, and HttpError if it arrives too slowly."""
     start = asyncio.get_running_loop().time()
     size = 0
-    chunks = []
+    body = io.BytesIO()  # joining chunks at the end would need twice the memory, and block the event loop
     memory = backend(request).reserve_memory(request)
     try:
         async with asyncio.timeout(seconds) as timeout:
@@ -128,17 +132,18 @@ async def collect(request: Request, limit: int, seconds: float) -> bytes:
                 message = await request.receive()
                 if message["type"] == "http.disconnect":
                     raise BadRequest("the connection closed before the end of the body")
-                chunks.append(message.get("body", b""))
-                size += len(chunks[-1])
                 has_more = message.get("more_body", False)
-                memory.add(len(chunks[-1]))
+                memory.add(len(message.get("body", b"")))
+                size += body.write(message.pop("body", b""))
+                if pause is not None:
+                    await pause()
                 if not has_more:
                     break
                 timeout.reschedule(start + seconds + size / MIN_BYTES_PER_SECOND)
     except TimeoutError:
         raise HttpError("timeout", f"the request body arrived too slowly; got {size:,} bytes") from None
     except Unavailable:
-        chunks.clear()
+        body.close()
         memory.release()
         if has_more:
             await _drain(request)
@@ -146,17 +151,19 @@ async def collect(request: Request, limit: int, seconds: float) -> bytes:
     if size > limit:
         await _drain(request)
         raise TooLarge("the request body", size, limit)
-    return b"".join(chunks)
+    return body.getvalue()
 
 
 async def _drain(request: Request) -> None:
     """Discard the rest of the body, up to a limit: clients that are cut off while sending do not read the response."""
     discarded = 0
+    size = request.headers.get("content-length", "")
+    request.scope[DISCARD_BODY] = size.isdecimal() and len(size) < 20 and int(size) <= DRAIN_BYTES
     try:
         async with asyncio.timeout(DRAIN_SECONDS):
             while discarded < DRAIN_BYTES:
                 message = await request.receive()
-                discarded += len(message.get("body", b""))
+                discarded += len(message.pop("body", b""))
                 if not message.get("more_body", False):
                     return
     except TimeoutError:

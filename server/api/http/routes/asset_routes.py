@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from functools import partial
 from posixpath import splitext
 from typing import Annotated
 
@@ -20,7 +21,7 @@ from ....service.download_access import SignedAccess
 from ....service.permissions import ProjectAction
 from ....storage.assets.asset_manifest import MAX_MANIFEST_BYTES, PIECE_BYTES
 from ....storage.snapshots.byte_ranges import RangeResponse, evaluate, range_headers
-from ..api_route import PROJECT, ProjectCall, RouteList
+from ..api_route import ASSET_PIECE, PROJECT, ProjectCall, RouteList
 from ..range_responses import IDENTITY_ENCODING, MAX_AGE, range_error, send_pieces
 from ..request_body import BinaryBody, Version
 
@@ -90,15 +91,17 @@ async def put_asset_manifest(call: ProjectCall, body: BinaryBody) -> MissingPiec
     return MissingPieces(await call.assets.begin_upload(call.request.path_params["asset"], manifest))
 
 
-@routes.put(ASSET + "/{piece:int}", ProjectAction.ADD_ASSETS)
+@routes.put(ASSET_PIECE, ProjectAction.ADD_ASSETS)
 async def put_asset_piece(call: ProjectCall, body: BinaryBody) -> None:
     """Upload one piece of an asset, in any order and to any node. It must match the manifest."""
     path = call.request.path_params
     client = rate_limit_key(call.identity, call.request)
+    read = partial(body.read, PIECE_BYTES, call.wait_for_turn)
     try:
-        await call.assets.put_piece(path["asset"], path["piece"], client, lambda: body.read(PIECE_BYTES))
+        await call.assets.put_piece(path["asset"], path["piece"], client, read)
     except ShareliteError:
         await body.discard()
+        await call.wait_for_turn()
         raise
 
 
