@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 import socket
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing
 from http.client import HTTPConnection
 from pathlib import Path
@@ -14,10 +14,13 @@ import httpx
 import pytest
 
 from sharelite.assets.asset_service import ASSET_THREADS
-from sharelite.config import Limits
+from sharelite.config import BackupPolicy, Limits
+from tests.support.asset_collection import collect_assets
 from tests.support.asset_stores import STORES, StoreUnderTest
+from tests.support.backup_stores import backup_index
+from tests.support.command_line import output_of
 from tests.support.project_assets import BINARY, LAYERS, PIECE, AssetFiles, ProjectAssets
-from tests.support.server_process import RunningServer
+from tests.support.server_process import ROOT, RunningServer
 from tests.support.server_thread import TIMEOUT, ServerThread
 from tests.support.small_disks import disks, fill
 from tests.support.tenants import Caller, login
@@ -293,3 +296,82 @@ def test_of_a_thousand_uploads_at_once_sixteen_are_received(store: StoreUnderTes
             assert status_of(upload) == 204
         assert assets.put_piece(SMALL, 0).status_code == 204
         assert assets.download(SMALL) == SMALL.files
+
+
+def test_a_fork_outlives_its_original_also_in_the_backup(store: StoreUnderTest, tmp_path: Path) -> None:  # J25, J28
+    """The backup is in a store of the same kind, and the restored server has nothing else."""
+    policy = BackupPolicy(quiet_seconds=0.02, max_lag_seconds=0.5)
+    with type(store)(tmp_path / "backup") as backup:
+        with ServerThread(
+            tmp_path / "data", assets=store.address, backup=backup.address, backup_policy=policy
+        ) as server:
+            original = ProjectAssets.create(server.http, "acme")
+            original.set_layer("l", original.add(CLOUD).ref)
+            fork = original.fork()
+            wait_for(lambda: backup_index(backup.objects, original.project))
+
+            server.http.delete(f"/v1/projects/{original.project}").raise_for_status()
+            collect_assets(server)
+
+            assert fork.download(CLOUD) == CLOUD.files
+            wait_for(lambda: (index := backup_index(backup.objects, original.project)) and index.deleted)
+            wait_for(lambda: any(fork.project in name for name in backup.names("pins/")))
+            wait_for(lambda: server.http.get("/readyz").json()["backup"]["waiting"] == 0)
+
+        output_of("restore", tmp_path / "restored", "--backup", backup.address)
+
+    with ServerThread(tmp_path / "restored") as server:
+        assert server.http.get(f"/v1/projects/{original.project}").status_code == 404
+        assert ProjectAssets(server.http, fork.project).download(CLOUD) == CLOUD.files
+
+
+class DyingServer(RunningServer):
+    def module(self, command: str) -> tuple[str, ...]:
+        return "tests.support.dying_at_pins", command, str(self.data)
+
+    def die_during(self, request: Callable[[], object]) -> None:
+        """Die after the first pin that the request writes, and start again."""
+        (self.working_directory() / "die").touch()
+        with pytest.raises(httpx.TransportError):
+            request()
+        assert self.process and self.process.wait(TIMEOUT) == 1
+        self.start()
+
+
+def test_a_crash_in_a_fork_or_merge_leaves_no_row_without_its_asset(  # J25
+    store: StoreUnderTest, tmp_path: Path
+) -> None:
+    files = [AssetFiles({name: name.encode()}) for name in "abcd"]
+    by_ref = {asset.ref: asset for asset in files}
+
+    def readable_rows() -> list[int]:
+        """The number of rows of each project. Their files must be there."""
+        counts = []
+        for project in http.get("/v1/workspaces/acme/projects").json()["projects"]:
+            query = {"statements": [{"sql": "SELECT model FROM layer"}]}
+            rows = http.post(f"/v1/projects/{project['id']}/sql", json=query).json()["results"][0]["rows"]
+            for (ref,) in rows:
+                assert ProjectAssets(http, project["id"]).download(by_ref[ref]) == by_ref[ref].files
+            counts.append(len(rows))
+        return sorted(counts)
+
+    with (
+        DyingServer(tmp_path / "data", "--assets", store.address, PYTHONPATH=str(ROOT)) as server,
+        httpx.Client(base_url=server.url, timeout=TIMEOUT) as http,
+    ):
+        original = ProjectAssets.create(http, "acme")
+        for asset in files[:2]:
+            original.set_layer(asset.id, original.add(asset).ref)
+
+        server.die_during(original.fork)
+        assert readable_rows() == [2]
+
+        fork = original.fork()
+        for asset in files[2:]:
+            fork.set_layer(asset.id, fork.add(asset).ref)
+
+        server.die_during(lambda: original.merge(fork))
+        assert readable_rows() == [2, 4]
+
+        original.merge(fork).raise_for_status()
+        assert readable_rows() == [4, 4]
