@@ -12,7 +12,9 @@ from typing import Any
 
 import httpx
 import pytest
+from click.testing import CliRunner
 
+from sharelite.__main__ import sharelite
 from sharelite.assets.asset_service import ASSET_THREADS
 from sharelite.config import BackupPolicy, Limits
 from tests.support.asset_collection import collect_assets
@@ -375,3 +377,26 @@ def test_a_crash_in_a_fork_or_merge_leaves_no_row_without_its_asset(  # J25
 
         original.merge(fork).raise_for_status()
         assert readable_rows() == [4, 4]
+
+
+def test_verify_finds_lost_and_damaged_pieces_and_adding_repairs_them(  # J30
+    store: StoreUnderTest, tmp_path: Path
+) -> None:
+    verify = ["verify", str(tmp_path / "data"), "--assets", store.address]
+    with serve(store) as server:
+        assets = new_project(server)
+        assets.add(CLOUD)
+        intact = assets.add(SMALL)
+    folder = f"assets/{assets.project}/{CLOUD.id}/"
+    store.objects.delete(folder + "0")
+    store.objects.put(folder + "2", bytes(1000))
+
+    result = CliRunner().invoke(sharelite, verify)
+
+    assert result.exit_code == 1 and CLOUD.id in result.stdout and intact.id not in result.stdout
+    assert "piece 0: missing" in result.stdout and "piece 2: damaged" in result.stdout
+    with serve(store) as server:
+        assets = ProjectAssets(server.http, assets.project, OWNER)
+        assert assets.missing(CLOUD) == [0, 2]
+        assert assets.download(assets.add(CLOUD)) == CLOUD.files
+    output_of(*verify)
