@@ -13,7 +13,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator
 from concurrent.futures import Executor, Future
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import Generic, NamedTuple, ParamSpec, TypeVar
 from weakref import WeakValueDictionary
@@ -278,7 +278,9 @@ class AssetService:
         manifest = await self._decode(workspace, len(encoded), lambda: parse_manifest(id, encoded))
         if manifest.size > self._limits.asset:
             raise TooLarge("the asset", manifest.size, self._limits.asset)
-        async with self.lock(workspace):
+        # Guests wait apart, so that the uploads, forks and merges of members are behind one of them at most.
+        turn = self._locks.setdefault(f"{workspace} guests", asyncio.Lock()) if is_guest else nullcontext()
+        async with turn, self.lock(workspace):
             check()  # also that the project exists: the pins of a deleted one are removed only once
             earlier = best_pins(await self.all_pins(project, id)).get(id)
             home = project.id if earlier is None else earlier.home
@@ -308,7 +310,7 @@ class AssetService:
     async def _require_room(self, project: ProjectRecord, pin: Pin, is_counted: bool, is_guest: bool) -> Counter[str]:
         """Returns the totals of the project, for the caller to update."""
         limits = self._limits
-        self._catalog.quotas.count_change(project.workspace)
+        self._catalog.quotas.count_change(project.workspace, is_guest=is_guest)
         totals = self._totals.get(project.id)
         if totals is None:
             pins = best_pins(await self.all_pins(project))

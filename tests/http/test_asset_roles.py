@@ -2,16 +2,23 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from itertools import count
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from sharelite.assets.asset_service import AssetService
 from sharelite.config import Limits
+from sharelite.storage.assets.asset_store import AssetStore
+from sharelite.storage.folder_store import FolderStore
 from tests.support.building_site import OWNER, TEXT, reference, table
 from tests.support.project_assets import PIECE, AssetFiles, ProjectAssets
-from tests.support.server_thread import ServerThread
+from tests.support.server_thread import TIMEOUT, ServerThread
 from tests.support.tenants import Caller, login
 
 ASSET = TEXT | {"format": "asset"}
@@ -238,6 +245,35 @@ def test_guests_cannot_fill_the_quota_or_learn_what_is_used(server: ServerThread
             f"{len(asset.files['large']) + len(asset.manifest):,}"
         ]
     assert site.assets.missing(asset) == [0, 1, 2, 3]
+
+
+def test_guests_cannot_keep_an_owner_from_ending_public_access(tmp_path: Path) -> None:  # J33
+    limits = Limits(catalog_changes=1, catalog_changes_burst=5)
+    with ServerThread(tmp_path, authenticate=login, limits=limits) as server:
+        site = Site(server)
+        site.owner.do("PATCH", site.path, {"public": "photographer"})
+        manifests = (site.of("zoe").put_manifest(AssetFiles({"a": b"%d" % number})) for number in count())
+        refused = next(response for response in manifests if not response.is_success)
+        assert refused.json()["error"]["code"] == "rate_limited"
+
+        site.owner.do("PATCH", site.path, {"public": False})
+        site.assets.add(LOGO)
+
+
+def test_a_member_waits_for_only_one_upload_of_guests(server: ServerThread, site: Site, tmp_path: Path) -> None:  # J33
+    catalog = server.app.state.backend.catalog
+    order: list[str] = []
+
+    async def upload(service: AssetService, *callers: str) -> None:
+        begin = partial(service.begin_upload, catalog.projects.get(site.assets.project), LOGO.id, LOGO.manifest)
+        await asyncio.gather(*[begin(each == "guest", partial(order.append, each)) for each in callers])
+
+    with ThreadPoolExecutor(1) as thread:  # so the manifests are checked in this order
+        service = AssetService(catalog, AssetStore(FolderStore(tmp_path)), thread, Limits(), None)
+        uploads = upload(service, "guest", "guest", "guest", "member")
+        asyncio.run_coroutine_threadsafe(uploads, server.loop).result(TIMEOUT)
+
+    assert order == ["guest", "member", "guest", "guest"]
 
 
 def test_the_search_for_visible_rows_has_a_time_limit(tmp_path: Path) -> None:  # J24

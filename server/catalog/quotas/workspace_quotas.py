@@ -211,14 +211,15 @@ class WorkspaceQuotas:
 
     # The catalog
 
-    def count_change(self, workspace: str, size: int = 0) -> None:
+    def count_change(self, workspace: str, size: int = 0, *, is_guest: bool = False) -> None:
         """Count a write to the catalog, and one more for each KiB of `size`. Raises RateLimited.
 
-        Do not count removals: revoking access must always work, and each one needs an earlier addition.
+        Do not count removals: revoking access must always work, and each one needs an earlier addition. Guests are
+        counted apart, or they could keep an owner from ending their access.
         """
         if self._changes is None or workspace == DEFAULT_WORKSPACE:
             return
-        if not self._changes.spend(workspace, time.monotonic(), 1 + size // KIB):
+        if not self._changes.spend(f"{workspace} {is_guest}", time.monotonic(), 1 + size // KIB):
             raise RateLimited("changes of projects, members and links in this workspace", 1.0)
 
 
