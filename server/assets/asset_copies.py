@@ -23,7 +23,7 @@ from ..processes.budget import SharedSlots
 from ..project.history.asset_references import ids_in_database, ids_in_value
 from ..project.project import Project
 from ..storage.assets.asset_manifest import AssetInvalid, AssetManifest
-from ..storage.assets.asset_store import MANIFEST, Pin, best_pins, pinned_bytes, workspace_key
+from ..storage.assets.asset_store import MANIFEST, PIN_BYTES, Pin, best_pins, counted_bytes, pinned_bytes, workspace_key
 from ..storage.object_store import ObjectNotFound, in_parallel
 from .asset_service import AssetService, TooManyAssets
 
@@ -37,7 +37,8 @@ LARGE_PROJECT_BYTES = 2 * MIB
 
 
 class AssetCopies:
-    """Methods raise Unavailable, TooManyAssets and TooLarge. They can leave spare pins, but never a row without one."""
+    """Methods raise Unavailable, TooManyAssets, TooLarge and OverQuota. They can leave spare pins, but never a row
+    without one."""
 
     def __init__(self, catalog: Catalog, assets: AssetService, limits: Limits) -> None:
         self._catalog = catalog
@@ -60,7 +61,7 @@ class AssetCopies:
 
     async def fork(self, origin: Project, version: int, target: ProjectRecord) -> None:
         """Copy the assets of a version, and those in `meta`, to a project that is being created. Raises NotFound if the
-        origin was deleted, OverQuota, Damaged."""
+        origin was deleted, and Damaged."""
         if not self._assets.has_store:
             return
         read = partial(origin.history.read_version, version)
@@ -123,10 +124,13 @@ class AssetCopies:
             if not added:
                 return
             self._require_room((ours | best_pins(added)).values())
+            self._catalog.quotas.require_bytes(workspace, PIN_BYTES * len(added))
             await self._put_pins(workspace, added)
             names = {pin.id: pin.name for pin in added}  # an interrupted merge may have written them already
             if replaced := [pin for pin in existing if names.get(pin.id, pin.name) != pin.name]:
                 await assets.unpin(workspace, replaced)
+            else:
+                await assets.add_usage(workspace, PIN_BYTES * len(added))
 
     async def _is_better(self, workspace: str, theirs: Pin, ours: Pin) -> bool:
         """The same files can have been added to both projects, and one of the uploads may never end."""
@@ -179,7 +183,7 @@ class AssetCopies:
         if not copies:
             return
         self._require_room(copies.values())
-        size = pinned_bytes(copies.values())
+        size = counted_bytes(copies.values())
         await assets.run(workspace, assets.require_free_space, size)
         async with assets.lock(workspace):
             self._catalog.quotas.admit_assets(workspace, size)

@@ -29,9 +29,11 @@ from ..processes.budget import SharedSlots, SharedThreads, SizedCache, part_of
 from ..project.project_interfaces import CheckAccess
 from ..storage.assets.asset_manifest import PIECE_BYTES, AssetManifest, parse_manifest
 from ..storage.assets.asset_store import (
+    PIN_BYTES,
     AssetStore,
     Pin,
     best_pins,
+    counted_bytes,
     load_stored_manifest,
     pinned_bytes,
     workspace_key,
@@ -214,14 +216,14 @@ class AssetService:
         def remove() -> int:
             stored = list(store.pins(workspace_key(workspace)))
             sizes = {pin.folder: pin.size for pin in stored if pin.size}
-            kept = [pin for pin in stored if pin.name not in removed]
+            kept = {pin.name: pin for pin in stored if pin.name not in removed}
             # Otherwise a fork that was made before the upload would keep the bytes without counting them.
-            unsized = [pin for pin in kept if not pin.size and pin.folder in sizes]
+            unsized = [kept.pop(name) for name, pin in list(kept.items()) if not pin.size and pin.folder in sizes]
             sized = [replace(pin, size=sizes[pin.folder]) for pin in unsized]
             list(in_parallel(store.put_pin, sized))
             list(in_parallel(store.delete_pin, unsized))
             self.delete_pins(pins)
-            return pinned_bytes([*kept, *sized])
+            return counted_bytes((kept | {pin.name: pin for pin in sized}).values())
 
         try:
             total = await self.run(workspace, remove)
@@ -245,6 +247,10 @@ class AssetService:
     def _report_change(self, project: str) -> None:
         for listener in self.on_change:
             listener(project)
+
+    async def add_usage(self, workspace: str, size: int) -> None:
+        """Count new pins without listing all others. Hold `lock`. Leader only."""
+        await self._record_usage(workspace, (self._catalog.quotas.asset_bytes(workspace) or 0) + size)
 
     async def _record_usage(self, workspace: str, size: int) -> None:
         catalog = self._catalog
@@ -293,7 +299,7 @@ class AssetService:
             if totals is not None:
                 totals.update(assets=earlier is None, bytes=pin.size)
             if earlier is None and stored is None:
-                await self._record_usage(workspace, (self._catalog.quotas.asset_bytes(workspace) or 0) + pin.size)
+                await self.add_usage(workspace, pin.size + PIN_BYTES)
             elif is_new or stored is None:  # another pin may count these bytes, or an earlier attempt has failed
                 await self.unpin(workspace, [])
             if stored != encoded:
@@ -320,7 +326,7 @@ class AssetService:
             needs = (
                 (totals["assets"] + (not is_counted), limits.assets),
                 (totals["bytes"] + pin.size, limits.project_assets),
-                (quotas.used_bytes(project.workspace) + pin.size, quotas.of(project.workspace).bytes),
+                (quotas.used_bytes(project.workspace) + pin.size + PIN_BYTES, quotas.of(project.workspace).bytes),
             )
             if any(limit is not None and need > limit * GUEST_SHARE for need, limit in needs):
                 raise NoRoomForGuests(pin.size)
@@ -329,7 +335,7 @@ class AssetService:
         if totals["bytes"] + pin.size > limits.project_assets:
             raise TooLarge("with this asset, the project", totals["bytes"] + pin.size, limits.project_assets)
         await self.run(project.workspace, self.require_free_space, 0)
-        self._catalog.quotas.admit_assets(project.workspace, pin.size)
+        self._catalog.quotas.admit_assets(project.workspace, pin.size + PIN_BYTES)
         return totals
 
     def require_free_space(self, size: int) -> None:

@@ -20,7 +20,7 @@ from ..catalog.quotas.workspace_quotas import asset_usage_operation
 from ..common.errors import Damaged, ShareliteError
 from ..common.model import Operation
 from ..common.names import CATALOG_ID, with_workspace
-from ..storage.assets.asset_store import DEFAULT_FOLDER, AssetStore, Pin, pinned_bytes, workspace_key
+from ..storage.assets.asset_store import DEFAULT_FOLDER, AssetStore, Pin, counted_bytes, workspace_key
 from ..storage.files import Files
 from ..storage.folder_store import FolderStore
 from ..storage.object_store import ObjectNotFound, ObjectStore, in_parallel
@@ -152,7 +152,7 @@ def _asset_usage(store: AssetStore, recorded: list[tuple[str, int]]) -> list[Ope
     pins: dict[str, list[Pin]] = {}
     for pin in store.pins():
         pins.setdefault(pin.workspace, []).append(pin)
-    sizes = {workspace: pinned_bytes(pins.get(workspace_key(workspace), ())) for workspace, _ in recorded}
+    sizes = {workspace: counted_bytes(pins.get(workspace_key(workspace), ())) for workspace, _ in recorded}
     return [asset_usage_operation(name, sizes[name]) for name, size in recorded if size != sizes[name]]
 
 

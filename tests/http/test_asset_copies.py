@@ -11,6 +11,7 @@ import pytest
 
 from sharelite.assets.asset_copies import LARGE_PROJECT_BYTES, MAX_PLACEHOLDERS
 from sharelite.config import Limits
+from sharelite.storage.assets.asset_store import PIN_BYTES
 from tests.support.project_assets import LAYERS, PIECE, AssetFiles, ProjectAssets
 from tests.support.server_thread import ServerThread
 
@@ -165,6 +166,17 @@ def test_a_copy_beyond_the_quota_leaves_no_project(server: ServerThread, origin:
 
     assert (refused.status_code, "over_quota" in refused.text) == (429, True)
     assert server.http.get("/v1/workspaces/small").json()["usage"]["projects"] == 0
+
+
+def test_the_pins_of_forks_count_towards_the_quota(origin: ProjectAssets) -> None:  # J18
+    origin.set_layer("l", " ".join(f"asset:{number:064x}/a" for number in range(40)))
+    workspace = f"/v1/workspaces/{origin.workspace()}"
+    origin.http.patch(workspace, json={"quotas": {"bytes": 70 * PIN_BYTES}}).raise_for_status()
+
+    origin.fork()
+    refused = origin.http.post(f"{workspace}/projects", json={"from": {"project": origin.project}})
+
+    assert (refused.status_code, "over_quota" in refused.text) == (429, True)
 
 
 def test_only_copies_with_references_need_the_store(tmp_path: Path) -> None:  # J19, J25

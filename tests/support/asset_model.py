@@ -18,6 +18,7 @@ import httpx
 
 from sharelite.backup.garbage_collection import sweep
 from sharelite.config import BackupPolicy
+from sharelite.storage.assets.asset_store import PIN_BYTES
 from sharelite.storage.files import Files
 from sharelite.storage.folder_store import FolderStore
 from tests.http.test_backup_restore import run
@@ -384,7 +385,9 @@ class AssetModel:
         usage = Counter[str]()
         for workspace, pin in {(site.workspace, pin) for site in self._sites for pin in site.pins}:
             usage[workspace] += len(ASSETS[pin.id].manifest) + sum(map(len, ASSETS[pin.id].pieces))
-        return dict(usage)
+        for site in self._sites:
+            usage[site.workspace] += PIN_BYTES * len(site.pins)
+        return dict(+usage)
 
     def _recorded_usage(self) -> dict[Any, Any]:
         with closing(Files().data(self._server.data / "catalog" / "data.db", "read")) as catalog:

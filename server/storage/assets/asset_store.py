@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from itertools import groupby
 
 from msgspec import Struct
@@ -33,6 +33,9 @@ MANIFEST = "manifest"
 COMPLETE = "complete"
 #: Where the store is in a data directory, unless it has an address of its own.
 DEFAULT_FOLDER = "assets"
+#: What each pin adds to the bytes of its workspace. A tiny asset takes about this much of a disk, and forks must not
+#: multiply pins without limit.
+PIN_BYTES = 16 << 10
 PIN_NAME = re.compile(r"(?:removed-)?pins/([0-9a-f]{64})/([0-9a-f]{32})/([0-9a-f]{64})\.([0-9a-f]{32})\.([0-9]{1,19})")
 #: The name of a folder of `ASSETS`, or of an object of `UNPINNED` or `DROPPED`.
 PROJECT_AND_ID = re.compile(r"[a-z]+/([0-9a-f]{32})/([0-9a-f]{64})")
@@ -83,6 +86,11 @@ def pinned_bytes(pins: Iterable[Pin]) -> int:
     for pin in pins:
         sizes[pin.folder] = max(pin.size, sizes.get(pin.folder, 0))
     return sum(sizes.values())
+
+
+def counted_bytes(pins: Collection[Pin]) -> int:
+    """What these pins count towards the quota of their workspace."""
+    return pinned_bytes(pins) + PIN_BYTES * len(pins)
 
 
 def best_pins(pins: Iterable[Pin]) -> dict[str, Pin]:
