@@ -130,7 +130,7 @@ def test_assets_that_cannot_be_written_are_named_and_left_out(site: ProjectAsset
     site.set_layer("unfinished", HOUSE.ref)
     site.set_layer("unknown", CLOUD.ref)
 
-    notes = notes_of("publish", site.project, "public")
+    notes = error_of("publish", site.project, "public")
 
     assert read_folder(Path("public/assets")) == as_written(PHOTO)
     assert Path("public/latest.json").exists()
@@ -138,7 +138,7 @@ def test_assets_that_cannot_be_written_are_named_and_left_out(site: ProjectAsset
     assert f"{twins.id}: the paths 'A' and 'a' collide" in notes
     assert f"{HOUSE.id}: it is not completely uploaded" in notes
     assert f"{CLOUD.id}: it does not exist" in notes
-    output_of("publish", site.project, "public", "--allow-scripts")
+    assert "public lacks 3 assets" in error_of("publish", site.project, "public", "--allow-scripts")
     assert "the export lacks 3 assets" in error_of("export", site.project, "--assets", "files")
     assert read_folder(Path("public/assets")) == read_folder(Path("files/assets")) == as_written(PHOTO, page)
 

@@ -9,9 +9,10 @@ import json
 import secrets
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AsyncExitStack
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 from urllib.parse import urlencode, urlsplit
 
 import click
@@ -34,7 +35,8 @@ from ...storage.snapshots.manifest import CHUNK, Snapshot, describe
 from ...transfer.assets.asset_transfer import AssetOrigin
 from ...transfer.assets.stored_assets import StoredAssets
 from ...transfer.scope_copy import ScopeFile
-from ..asset_folder import open_asset_store, remote_assets, write_assets
+from ..asset_folder import count_assets, open_asset_store, remote_assets, write_assets
+from ..command_failed import CommandFailed
 from ..options import RoleOrRules, parameters_option, role_from_options
 from ..progress import progress_bar
 from ..referenced_assets import ids_in_asset_properties, ids_in_meta, ids_in_snapshot
@@ -47,10 +49,12 @@ LATEST_MEMBERS = ("project", "epoch", "version", "seq", "size", "page_size", "ha
 VIEWER = ("viewer.js", "viewer-worker.js", "sqlite3.wasm", "sharelite.js", "assets.js", "patterns.js", "sql-wasm.wasm")
 
 
-class _PublishedAssets(NamedTuple):
+@dataclass
+class _PublishedAssets:
     origin: AssetOrigin
     meta: object
     allow_scripts: bool
+    left_out: int = 0
 
     def write(self, database: Path, hiding: Contract | None = None) -> None:
         """Write the assets of a published file beside it. `hiding`: its contract, if its role hides something. Such a
@@ -59,7 +63,7 @@ class _PublishedAssets(NamedTuple):
             ids = ids_in_snapshot(database) | ids_in_meta(self.meta)
         else:
             ids = ids_in_asset_properties(database, hiding)
-        write_assets(self.origin, ids, database.parent, allow_scripts=self.allow_scripts)
+        self.left_out = write_assets(self.origin, ids, database.parent, allow_scripts=self.allow_scripts)
 
 
 @click.command()
@@ -111,7 +115,7 @@ def publish(
     kept: delete them when no page uses them any more, or if they contain something that is now hidden.
 
     The assets that the rows refer to are written as assets/ID/PATH, unless they are there already. An asset that is
-    incomplete, or not safe to write, is named and left out.
+    incomplete, or not safe to write, is named and left out; the command then exits with status 1.
 
     \b
     Examples:
@@ -135,12 +139,15 @@ def publish(
                 else:
                     _role_from_server(server, found, folder, granted, published)
     else:
-        asyncio.run(_from_data(data, project, folder, granted, open_asset_store(data, assets), allow_scripts))
+        store = open_asset_store(data, assets)
+        published = asyncio.run(_from_data(data, project, folder, granted, store, allow_scripts))
     if viewer:
         files = Files()
         files.make_folder(folder / "client")
         for name in VIEWER:
             files.write(folder / "client" / name, (STATIC / "client" / name).read_bytes())
+    if published.left_out:
+        raise CommandFailed(f"{folder} lacks {count_assets(published.left_out)}; everything else was published")
 
 
 def _from_server(server: RemoteServer, found: dict[str, Any], folder: Path, assets: _PublishedAssets) -> None:
@@ -181,7 +188,7 @@ def _describe_part(project: str, epoch: str, version: int, size: int, role: Gran
 
 async def _from_data(
     data: Path, project: str, folder: Path, role: GrantedRole | None, store: AssetStore, allow_scripts: bool
-) -> None:
+) -> _PublishedAssets:
     app = create_app(data)  # without the store, which its background jobs must not change
     async with app.running():
         backend: Backend = app.state.backend
@@ -199,7 +206,7 @@ async def _from_data(
                     with gzip.open(file.path) as content:
                         pieces = iter(partial(content.read, CHUNK), b"")
                         write(folder, record.shown_title, described, pieces, write_beside=write_beside)
-                    return
+                    return assets
             snapshot = await opened.snapshot()
             chunks = catalog.snapshot_stores.chunks
             try:
@@ -209,6 +216,7 @@ async def _from_data(
                 snapshots.report_damage(problem)
                 _write_snapshot(folder, record.shown_title, await opened.snapshot(), chunks, assets)
                 snapshots.retire_damaged(snapshot, problem)
+    return assets
 
 
 def _write_snapshot(folder: Path, title: str, snapshot: Snapshot, chunks: ChunkStore, assets: _PublishedAssets) -> None:
