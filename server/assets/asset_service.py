@@ -11,9 +11,9 @@ import logging
 import shutil
 import time
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection
 from concurrent.futures import Executor, Future
-from contextlib import contextmanager, nullcontext
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Generic, NamedTuple, ParamSpec, TypeVar
 from weakref import WeakValueDictionary
@@ -23,9 +23,9 @@ from msgspec.structs import replace
 from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ProjectRecord
 from ..catalog.quotas.workspace_quotas import asset_usage_operation
-from ..common.errors import Conflict, Damaged, NotFound, RateLimited, ShareliteError, TooLarge, Unavailable
+from ..common.errors import Conflict, Damaged, NotFound, ShareliteError, TooLarge, Unavailable
 from ..config import KIB, MIB, Limits
-from ..processes.budget import SharedSlots, SharedThreads, SizedCache, part_of
+from ..processes.budget import SharedSlots, SharedThreads, SizedCache
 from ..project.project_interfaces import CheckAccess
 from ..storage.assets.asset_manifest import PIECE_BYTES, AssetManifest, parse_manifest
 from ..storage.assets.asset_store import (
@@ -39,6 +39,7 @@ from ..storage.assets.asset_store import (
     workspace_key,
 )
 from ..storage.object_store import ObjectNotFound, ObjectStoreError, in_parallel
+from .upload_slots import UploadSlots
 
 logger = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -150,7 +151,7 @@ class AssetService:
         self.searches = SharedSlots(SEARCHES, 1, limits.workspace_share)
         #: By the node that has another store.
         self._paused_until: dict[str, float] = {}
-        self._receiving = Counter[str]()
+        self.upload_slots = UploadSlots(limits)
         self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         #: Held while bytes are deleted. Hold it, inside `lock`, to pin an asset that has no pin and whose home is gone.
         self.deletion_lock = asyncio.Lock()
@@ -342,23 +343,6 @@ class AssetService:
         """Blocking. Raises Unavailable if writing this many bytes would leave too little room for commits."""
         if self._data_disk is not None and shutil.disk_usage(self._data_disk).free - size < self._limits.asset_reserve:
             raise Unavailable("the server's disk is nearly full, so it accepts no files", 30.0)
-
-    @contextmanager
-    def receiving(self, workspace: str, client: str, is_guest: bool) -> Iterator[None]:
-        """Enter this before a piece is read into memory. Raises RateLimited."""
-        limits = self._limits
-        share = part_of(limits.asset_pieces, workspace, limits.workspace_share)
-        places = {"": limits.asset_pieces, f"workspace {workspace}": share}
-        places[f"client {client}"] = limits.asset_pieces_per_user
-        if is_guest:
-            places[f"guests {workspace}"] = (share + 1) // 2
-        if any(self._receiving[place] >= limit for place, limit in places.items()):
-            raise RateLimited("uploads at once", 1.0)
-        self._receiving.update(places.keys())
-        try:
-            yield
-        finally:
-            self._receiving -= Counter(places.keys())
 
     async def find_upload(self, project: ProjectRecord, id: str) -> tuple[Pin, AssetManifest]:
         """The asset that pieces can be added to. Raises NotFound until the project has received its manifest."""

@@ -121,7 +121,7 @@ class AssetAccess:
         NotFound before the manifest, AssetInvalid, RateLimited."""
         access = self._access
         await self._require_upload()
-        with self._assets.receiving(self._workspace, client, access.is_guest):
+        async with self._assets.upload_slots.hold(self._workspace, client, access.is_guest):
             pin, manifest = await self._assets.find_upload(access.record, _valid_id(id))
             if not 0 <= number < len(manifest.pieces):
                 raise AssetInvalid(f"there is no piece {number}: the asset has {len(manifest.pieces)}, counted from 0")

@@ -244,6 +244,7 @@ def test_slow_senders_use_only_their_share_of_the_slots(store: StoreUnderTest) -
         bob, cat, dan = (as_user(ada, f"{user}:acme:editor") for user in ("bob", "cat", "dan"))
         for assets in (ada, kim, lee):
             assets.missing(SMALL)
+        connections: list[HTTPConnection] = []
 
         def send_slowly(assets: ProjectAssets) -> None:
             """The server asks for the body once a request has a slot."""
@@ -252,6 +253,7 @@ def test_slow_senders_use_only_their_share_of_the_slots(store: StoreUnderTest) -
                 connection = senders.enter_context(closing(HTTPConnection("127.0.0.1", server.port, timeout=TIMEOUT)))
                 connection.request("PUT", f"{assets.path}/{SMALL.id}/0", None, headers)
                 assert connection.sock.recv(1000).startswith(b"HTTP/1.1 100")
+                connections.append(connection)
 
         send_slowly(ada)
         assert_told_to_retry(ada.put_piece(SMALL, 0), 429)
@@ -259,7 +261,8 @@ def test_slow_senders_use_only_their_share_of_the_slots(store: StoreUnderTest) -
         send_slowly(cat)
         assert_told_to_retry(dan.put_piece(SMALL, 0), 429)
         send_slowly(kim)
-        assert_told_to_retry(lee.put_piece(SMALL, 0), 429)
+        assert lee.put_piece(SMALL, 0).status_code == 204
+        assert status_of(connections[11]) == 429  # the newest one of the workspace with the most
         ada.set_layer("l", SMALL.ref)
 
         senders.close()
