@@ -84,7 +84,7 @@ export class PieceSender {
         signal.throwIfAborted();
         // The connection has checked that the user who is logged in is still the one who added the files.
         if (this.store.status.connection !== 'online') await this.wait(undefined, signal);
-        const attempt = await this.attempt(piece === undefined ? id : `${id}/${piece}`, await read());
+        const attempt = await this.attempt(piece === undefined ? id : `${id}/${piece}`, await read(), signal);
         signal.throwIfAborted();
         if (attempt.kind === 'accepted') return attempt.missing;
         if (attempt.kind === 'rejected') throw attempt.error;
@@ -99,7 +99,7 @@ export class PieceSender {
     }
   }
 
-  private async attempt(name: string, body: Uint8Array<ArrayBuffer>): Promise<Attempt> {
+  private async attempt(name: string, body: Uint8Array<ArrayBuffer>, signal: AbortSignal): Promise<Attempt> {
     const { servers, token: getToken } = this.server.http;
     const { base } = servers;
     const url = `${base}/v1${this.server.path}/${name}`;
@@ -113,7 +113,8 @@ export class PieceSender {
       };
       const timeout = TIMEOUT_MS + TIMEOUT_MS_PER_BYTE * body.length;
       // Chromium sends a Blob many times faster than an array.
-      const response = await this.platform.fetch(url, { method: 'PUT', headers, body: new Blob([body]) }, timeout);
+      const request = { method: 'PUT', headers, body: new Blob([body]), signal };
+      const response = await this.platform.fetch(url, request, timeout);
       const { status } = response;
       if (status === 204) return { kind: 'accepted', missing: [] };
       if (response.ok)
@@ -126,6 +127,7 @@ export class PieceSender {
       const retryAfterMs = 1000 * Number(response.headers.get('retry-after')) || 0;
       return { kind: 'failed', error: reasonOf(error), status, retryAfterMs };
     } catch (error) {
+      signal.throwIfAborted();
       leaveNode();
       return { kind: 'failed', error: { code: 'unreachable', message: `PUT ${url}: ${reasonOf(error).message}` } };
     }

@@ -23,7 +23,7 @@ export function within<T>(ms: number, { after }: Pick<Timers, 'after'>, what: st
   });
 }
 
-/** Wraps `fetch` so that it fails if the server stops sending data. */
+/** Wraps `fetch` so that it fails if the server stops sending data. A signal cancels it until the response begins. */
 export function withTimeouts(
   fetch: (url: string, init?: RequestInit) => Promise<Response>,
   timers: Pick<Timers, 'after'>,
@@ -39,7 +39,15 @@ export function withTimeouts(
         stop.abort(error);
         throw error;
       });
-    const response = await limited(fetch(url, { ...init, signal: stop.signal }));
+    const cancel = (): void => stop.abort();
+    let response: Response;
+    init.signal?.throwIfAborted();
+    init.signal?.addEventListener('abort', cancel);
+    try {
+      response = await limited(fetch(url, { ...init, signal: stop.signal }));
+    } finally {
+      init.signal?.removeEventListener('abort', cancel);
+    }
     // Chromium gives status 204 an empty body, but `new Response` rejects a body for it.
     const reader = response.status === 204 ? undefined : response.body?.getReader();
     if (reader === undefined) return response;

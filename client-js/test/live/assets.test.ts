@@ -166,6 +166,22 @@ describe('adding', () => {
 });
 
 describe('failures', () => {
+  it('cancelling ends stalled requests, so that they do not hold up other uploads (S36)', async () => {
+    const page = await open(await newProject());
+    const requests: AbortSignal[] = [];
+    page.onPut = (_, { signal }) => {
+      requests.push(signal!);
+      return new Promise((_, reject) => signal!.addEventListener('abort', reject));
+    };
+    const cancel = new AbortController();
+    for (const name of ['a', 'b', 'c']) await page.assets.add(new File(['a'], name), { signal: cancel.signal });
+    await expect.poll(() => requests.length, SOON).toBe(3);
+    page.onPut = () => undefined;
+    cancel.abort();
+    await expect.poll(() => requests.every(({ aborted }) => aborted)).toBe(true);
+    await (await page.assets.add(new File(['a'], 'd'))).uploaded;
+  });
+
   it('after the server was killed, at most three pieces are sent again (S31)', async () => {
     const page = await open(await newProject());
     const bytes = randomBytes(8 * PIECE);
@@ -287,5 +303,21 @@ describe('rights', () => {
     expect([String(await download(listed[0]!.url + listed[0]!.path)), next]).toEqual(['a', undefined]);
     await assets.remove(added.id);
     expect(assets.status(added.ref())).toMatchObject({ state: 'missing', url: undefined });
+  });
+
+  it('an owner prunes the assets that only earlier versions refer to', async () => {
+    const { store, assets } = await open(await newProject());
+    const [old, current] = [await assets.add(new File(['1'], 'a.glb')), await assets.add(new File(['2'], 'a.glb'))];
+    await Promise.all([old.uploaded, current.uploaded]);
+    for (const added of [old, current]) await store.set('layer/a', { model: added.ref() }).confirmed;
+    await store.set('layer/b', {}).confirmed;
+    const options = { before: store.status.version, keepDays: 0 };
+    expect((await assets.prune({ before: options.before })).removed).toEqual([]);
+    expect((await assets.prune({ keepDays: 0 })).removed).toEqual([]);
+    const planned = await assets.prune({ ...options, dryRun: true });
+    expect(planned).toEqual({ removed: [{ id: old.id, size: planned.bytes }], bytes: expect.any(Number) });
+    expect(await assets.prune(options)).toEqual(planned);
+    await expect.poll(() => assets.status(old.ref()).state, SOON).toBe('missing');
+    expect(String(await download(assets.url(current.ref())))).toBe('2');
   });
 });
