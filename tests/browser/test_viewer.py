@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import httpx
 import pytest
 from playwright.sync_api import Browser, Page
 
@@ -15,6 +16,7 @@ from tests.browser.conftest import TIMEOUT, window_opener
 from tests.support import large_project
 from tests.support.command_line import output_of
 from tests.support.nginx_proxy import caching_proxy
+from tests.support.project_assets import LAYERS, ProjectAssets
 from tests.support.server_process import ROOT, RunningServer
 from tests.support.server_thread import NOTES
 from tests.support.static_file_host import FileHost, serve_files
@@ -119,6 +121,25 @@ def test_a_published_folder_is_readable_without_the_server(chromium: Browser, tm
             page, "viewer.query('SELECT count(*) AS n FROM note WHERE id BETWEEN ? AND ?', ['n10', 'n11'])"
         )["value"] == [{"n": 112}]
         assert evaluate(page, "viewer.traffic.bytes")["value"] == host.sent < opened["size"] / 20
+
+
+def test_a_viewer_of_a_published_folder_loads_its_assets(chromium: Browser, tmp_path: Path) -> None:  # V10, J29
+    with RunningServer(tmp_path / "data") as server, httpx.Client(base_url=server.url) as http:
+        site = ProjectAssets(http, server.create("Site", LAYERS))
+        site.set_layer("house", site.add({"模型 #1/100%.gltf": b"model", "模型 #1/a.bin": b"buffer"}).ref)
+        output_of("publish", "Site", tmp_path / "public", "--viewer", "--url", server.url)
+    load = """async () => {
+      const { createAssets } = await import('/client/assets.js');
+      const url = createAssets(viewer).url(await viewer.fetch('layer/house/model'));
+      return Promise.all([url, new URL('a.bin', url)].map(async (each) => (await fetch(each)).text()));
+    }"""
+    with (
+        serve_files(client=tmp_path / "public/client", public=tmp_path / "public") as host,
+        window_opener(chromium) as open_one,
+    ):
+        page = open_one(host.url)
+        open_viewer(page, "/public/")
+        assert page.evaluate(load) == ["model", "buffer"]
 
 
 def test_the_viewer_example_of_the_guide_works(page: Page, host: FileHost) -> None:  # V8
