@@ -23,9 +23,10 @@ function externalAssets(): Plugin {
   return {
     name: 'external-assets',
     enforce: 'pre',
-    // `viewer.join()` loads the store's bundle on demand, and the store that of the engine for patterns.
+    // `viewer.join()` loads the store's bundle on demand, and the store those for patterns and assets.
     resolveId: (source, importer) => {
       if (source === './pattern-engine.js') return { id: './patterns.js', external: true };
+      if (source === '../assets/index.js') return { id: './assets.js', external: true };
       return source === '../store/open-store.js' && importer?.endsWith('src/viewer/open-viewer.ts')
         ? { id: './sharelite.js', external: true }
         : null;

@@ -39,9 +39,9 @@ CLIENT_LAYERS: Layers = (
     ("index", "sqljs", "plugin", "tables", "devtools", "formily", "tools"),
     ("forms",),
     ("react", "vue", "svelte"),
-    ("assets",),
-    ("viewer", "worker", "on-demand", "text", "history", "search", "projects"),
-    ("store/open-store", "bindings"),
+    # Opening a store continues the uploads of assets, which also serve viewers, which can open a store.
+    ("assets", "store/open-store", "viewer", "worker", "on-demand", "text", "history", "search", "projects"),
+    ("bindings",),
     ("device", "lists", "undo", "assets/asset-content"),
     ("store", "drafts"),
     ("sync", "reactive", "validate"),

@@ -36,6 +36,7 @@ OPEN = """async (options) => {
     window.added = added;
   };
 }"""
+OPEN_WITHOUT_ASSETS = "async (options) => { window.store = await (await import('./sharelite.js')).openStore(options) }"
 #: Reads the buffers and images of a glTF file as three.js does. Resolves with their sizes, or null without a URL.
 LOAD = """async () => {
   const url = assets.url(store.get('layer/house/model'));
@@ -98,10 +99,12 @@ class Site:
         context.close()
         assert faults == []
 
-    def window(self, browser: BrowserContext, user: str) -> Page:
+    def window(self, browser: BrowserContext, user: str, script: str = OPEN) -> Page:
         page = browser.new_page()
         page.goto(f"{self.origin}/app/index.html")
-        page.evaluate(OPEN, {"url": self.network.url, "project": self.project, "token": user, "device": {"user": user}})
+        page.evaluate(
+            script, {"url": self.network.url, "project": self.project, "token": user, "device": {"user": user}}
+        )
         return page
 
     def stored_window(self, browser: BrowserContext, user: str) -> Page:
@@ -192,6 +195,20 @@ def test_one_window_uploads_and_another_continues(site: Site) -> None:  # B19
         assert "PUT" not in requests
         first.close()
         wait(second, "assets.status(ref).state === 'ready'", ref)
+
+
+@pytest.mark.parametrize("is_open_already", [False, True])
+def test_a_page_that_shows_no_files_continues_an_upload(site: Site, is_open_already: bool) -> None:  # B19
+    with site.browser() as browser:
+        if is_open_already:
+            site.window(browser, "bob", OPEN_WITHOUT_ASSETS)
+        first = site.window(browser, "bob")
+        first.route("**/assets/*/0", lambda route: route.abort())
+        ref = first.evaluate(ADD, 10)
+        first.close()
+        if not is_open_already:
+            site.window(browser, "bob", OPEN_WITHOUT_ASSETS)
+        wait(site.window(browser, "cy"), "assets.status(ref).state === 'ready'", ref)
 
 
 def test_rejected_files_stay_until_they_are_retried_or_the_copy_is_deleted(site: Site) -> None:  # B20, S32

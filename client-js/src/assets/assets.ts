@@ -36,10 +36,7 @@ const READY: AssetStatus = { ...MISSING, state: 'ready', progress: 1 };
 
 const instances = new WeakMap<object, Assets>();
 
-/**
- * The assets of a store or viewer: the same object for each call, until that is closed. With `device`, the first call
- * also continues the uploads of earlier pages, so make it right after `openStore`.
- */
+/** The assets of a store or viewer: the same object for each call, until that is closed. */
 export function createAssets<P>(store: Store<P> | Viewer): Assets {
   const host = findHost(store);
   const assets = instances.get(host ?? store) ?? new ProjectAssets(store as Store, host);

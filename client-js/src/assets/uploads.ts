@@ -13,9 +13,8 @@ import { LocalUrls } from './local-urls.js';
 import type { HashedAsset } from './asset-content.js';
 import type { PieceSender } from './piece-sender.js';
 import { reasonOf } from './remote-assets.js';
-import { StoredAssets, type StoredAsset } from '../device/stored-assets.js';
+import { ASSETS_TOPIC, StoredAssets, type StoredAsset } from '../device/stored-assets.js';
 
-const TOPIC = 'assets';
 /** Milliseconds for which local URLs outlive their upload, so that loaders that have just got one can finish. */
 const REVOKE_AFTER_MS = 60_000;
 const DAMAGED_CODES = ['unreadable_file', 'invalid'];
@@ -66,7 +65,7 @@ export class Uploads {
     if (channel === undefined) return;
     const stored = new StoredAssets(channel.copy, store.project);
     this.stored = stored;
-    channel.listen(TOPIC, (data) => {
+    channel.listen(ASSETS_TOPIC, (data) => {
       const { type, id } = data as WindowMessage;
       this.queue(async () => (type === 'discarded' ? this.release(id) : this.adopt(await stored.find(id)))).catch(
         report,
@@ -280,7 +279,7 @@ export class Uploads {
   }
 
   private broadcast(message: WindowMessage): void {
-    if (!this.isClosed) this.parts.channel?.broadcast(TOPIC, message);
+    if (!this.isClosed) this.parts.channel?.broadcast(ASSETS_TOPIC, message);
   }
 
   private queue<T>(action: () => Promise<T>): Promise<T> {

@@ -31,6 +31,8 @@ import { isRefusedSelection, isSameSelection } from './shared-selection.js';
 import { Windows } from './windows.js';
 import type { Channel, DevicePlatform } from './device-platform.js';
 
+export { followStoredAssets } from './stored-assets.js';
+
 /** Milliseconds after which the project is opened without the device. */
 const OPEN_TIMEOUT = 10_000;
 

@@ -3,9 +3,13 @@
  * into memory. Keys begin with the name of the copy on the device, which includes its user.
  */
 import type { UnsentEdit } from '../api.js';
+import { report } from '../errors.js';
+import type { WindowChannel } from '../store/plugin-host.js';
 import { FORMAT } from './device-messages.js';
 import { AssetContent, type FileSizes, type HashedAsset } from '../assets/asset-content.js';
 
+/** Windows tell each other under this topic which assets they have stored or discarded. */
+export const ASSETS_TOPIC = 'assets';
 const ASSETS = 'assets';
 /** Apart from the assets, because replacing a record would copy its bytes again. */
 const REJECTIONS = 'rejections';
@@ -64,6 +68,12 @@ export class StoredAssets {
   private key(id: string): Key {
     return [this.copy, this.project, id];
   }
+}
+
+/** Calls back if an earlier page has stored assets, and each time another window changes them. */
+export function followStoredAssets(channel: WindowChannel, project: string, callback: () => void): void {
+  channel.listen(ASSETS_TOPIC, callback);
+  read(channel.copy, project).then((found) => found.length > 0 && callback(), report);
 }
 
 /** The assets in a copy, for `DeviceCopy.unsent`. */

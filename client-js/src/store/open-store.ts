@@ -1,6 +1,7 @@
 /** Opens a store: loads the engine and the rows in parallel, then connects. */
 import type { OpenOptions, Store } from '../api.js';
 import type { DevicePlatform } from '../device/device-platform.js';
+import { report } from '../errors.js';
 import { Http, type ProjectFile } from '../sync/http.js';
 import { Outbox } from '../sync/outbox.js';
 import { createPlatform, type Platform } from '../sync/platform.js';
@@ -23,8 +24,17 @@ export async function openStoreOn(
   const file = new WholeFile(http, startEngine(options, platform.timers));
   const devices = options.device ? await import('../device/device.js') : undefined;
   const device = await devices?.openDevice(options, file, http, platform);
-  if (device !== undefined) return device.openStore(options, downloaded);
-  return startStore(file, await file.load(await http.project(options), options.only, downloaded), http, platform);
+  if (device === undefined)
+    return startStore(file, await file.load(await http.project(options), options.only, downloaded), http, platform);
+  const store = await device.openStore(options, downloaded);
+  devices!.followStoredAssets(store.channel!, store.project, () => void continueUploads(store).catch(report));
+  return store;
+}
+
+/** The page may never show a file, and so never load this code itself (SPEC B19). */
+async function continueUploads(store: Store): Promise<void> {
+  const { createAssets } = await import('../assets/index.js');
+  createAssets(store);
 }
 
 /** Starts a store that has a connection of its own, and keeps its edits in memory. */
