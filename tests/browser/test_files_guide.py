@@ -109,6 +109,15 @@ def test_three_loads_a_dropped_folder_before_and_after_its_upload(visit: Visit, 
     expect(field.get_by_role("button")).to_have_count(0)
 
 
+def test_a_plain_page_follows_the_photo(visit: Visit, assets: ProjectAssets) -> None:
+    page = visit()
+    page.evaluate("() => showPhoto(store, assets, (window.image = new Image()))")
+
+    page.evaluate("(ref) => store.set('layer/l1/photo', ref)", assets.add(PHOTO).ref)
+
+    page.wait_for_function("() => image.naturalWidth === 8")
+
+
 def test_a_chosen_photo_is_shown_and_becomes_a_panorama(visit: Visit, tmp_path: Path) -> None:  # G15
     page = visit()
     page.get_by_label("Any file").set_input_files(write_files(tmp_path, PHOTO.files) / "pier.png")

@@ -10,18 +10,23 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 from websockets.sync.client import connect
 
+import sharelite as driver
 from sharelite.__main__ import sharelite
 from sharelite.cli.remote_server import RemoteServer
 from sharelite.cli.shell import Shell, is_command
 from tests.support.foreign_databases import create_database
 from tests.support.nginx_proxy import documented_proxy
+from tests.support.project_assets import LAYERS, AssetFiles
+from tests.support.sample_files import write_files
 from tests.support.server_process import ExampleServer, RunningServer
+from tests.support.server_thread import ServerThread
 
 ROOT = Path(__file__).resolve().parents[2]
 #: Joined, because later pages build on the examples of earlier ones.
@@ -36,9 +41,12 @@ def fences(kind: str, text: str = README) -> list[str]:
     return [body for name, body in FENCE.findall(text) if name == kind]
 
 
+ASSETS_SAMPLE = next(block for block in fences("python") if "open_assets" in block)
+
+
 def test_the_samples_are_the_files_of_the_examples() -> None:
     assert fences("html") == [(ROOT / "examples/hello.html").read_text()]
-    assert fences("python") == [(ROOT / "examples/restore_snapshot.py").read_text()]
+    assert fences("python") == [ASSETS_SAMPLE, (ROOT / "examples/restore_snapshot.py").read_text()]
     assert fences("python", (ROOT / "docs/embedding.md").read_text())[0] == (ROOT / "examples/server.py").read_text()
 
 
@@ -119,6 +127,21 @@ def test_the_commands_of_the_readme_work(server: RunningServer) -> None:
     assert {"a.toml", "b.toml", "c.toml", "d.toml", "cluster.key"} <= {
         path.name for path in (folder / "nodes").iterdir()
     }
+
+
+def test_the_sample_for_assets_adds_a_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    house = AssetFiles({"house.gltf": b"{}", "wall.png": b"wall"})
+    write_files(tmp_path / "house", house.files)
+    monkeypatch.chdir(tmp_path)
+    with ServerThread(tmp_path / "data") as server:
+        address = f"sharelite://127.0.0.1:{server.port}/{server.project(contract=LAYERS)}"
+        with closing(driver.connect(address)) as plan:
+            plan.execute("INSERT INTO layer(id) VALUES ('house')")
+            plan.commit()
+
+            exec(re.sub('sharelite://[^"]+', address, ASSETS_SAMPLE), {"sharelite": driver, "plan": plan})
+
+            assert plan.execute("SELECT model FROM layer").fetchall() == [(house.ref,)]
 
 
 def test_the_documented_nginx_proxies_files_and_websockets(server: RunningServer, tmp_path: Path) -> None:

@@ -2,10 +2,11 @@
 import { createElement as h, StrictMode } from 'react';
 import { createRoot } from 'react-dom/client';
 import { acceptFiles } from 'sample-0';
-import { Photo } from 'sample-1';
-import { acceptFolders } from 'sample-2';
-import { loadModel, loadPanorama } from 'sample-3';
-import { setThumbnail } from 'sample-4';
+import { showPhoto } from 'sample-1';
+import { Photo } from 'sample-2';
+import { acceptFolders } from 'sample-3';
+import { loadModel, loadPanorama } from 'sample-4';
+import { setThumbnail } from 'sample-5';
 import { openStore } from 'sharelite';
 import { createAssets } from 'sharelite/assets';
 import { AssetField } from 'sharelite/forms/react';
@@ -32,5 +33,13 @@ window.showPage = async (project, token) => {
   acceptFiles(store, document.querySelector('#picker'));
   acceptFolders(store, document.querySelector('h1'));
   createRoot(document.querySelector('main')).render(h(StrictMode, null, h(StoreProvider, { store }, h(Form))));
-  Object.assign(window, { store, projects, assets: createAssets(store), loadModel, loadPanorama, setThumbnail });
+  Object.assign(window, {
+    store,
+    projects,
+    assets: createAssets(store),
+    loadModel,
+    loadPanorama,
+    setThumbnail,
+    showPhoto,
+  });
 };

@@ -200,7 +200,7 @@ def test_a_published_viewer_is_complete(data: Path, tmp_path: Path) -> None:  # 
     client = tmp_path / "client"
     viewer, store = ((client / name).read_text() for name in ("viewer.js", "sharelite.js"))
     loaded = re.findall(r"\./([\w-]+\.js)", viewer) + re.findall(r"\./([\w-]+\.wasm|patterns\.js)", store)
-    assert {*loaded, "viewer.js"} == {path.name for path in client.iterdir()}
+    assert {*loaded, "viewer.js", "assets.js"} == {path.name for path in client.iterdir()}
 
 
 def test_a_project_is_published_from_a_data_directory(data: Path, tmp_path: Path) -> None:  # I9
