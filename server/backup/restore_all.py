@@ -71,6 +71,8 @@ def restore_everything(
     """
     if (data / "catalog" / "log.db").exists():
         raise Unrestorable(f"{data} already has projects; use another directory, or restore a single --project")
+    if backup.stat(index_key(CATALOG_ID)) is None:
+        raise Unrestorable(f"{backup.address} contains no backup of a server; check --backup")
     for folder in (RESTORE_FOLDER, "projects", "catalog"):
         files.remove_folder(data / folder)
     catalog = data / RESTORE_FOLDER / CATALOG_ID

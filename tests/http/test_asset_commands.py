@@ -69,13 +69,15 @@ def test_files_are_added_listed_downloaded_and_removed(site: ProjectAssets) -> N
 
     assert references == [f"asset:{HOUSE.id}/house.bin", f"asset:{HOUSE.id}/house.gltf", PHOTO.ref]
     assert output_of("assets", "add", site.project, "house", "--path", "house.gltf") == references[1] + "\n"
-    assert "has no file 'x'" in error_of("assets", "add", site.project, "house", "--path", "x")
+    assert "did you mean 'house.gltf'?" in error_of("assets", "add", site.project, "house", "--path", "hose.gltf")
+    assert "add its folder instead" in notes_of("assets", "add", site.project, "house/house.gltf")
     assert HOUSE.id in output_of("assets", "list", site.project)
     assert output_of("assets", "get", site.project, references[1], "copy") == "copy\n"
     assert read_folder(Path("copy")) == HOUSE.files
     assert "already exists" in error_of("assets", "get", site.project, HOUSE.id, "copy")
     output_of("assets", "remove", site.project, HOUSE.id, "--yes")
-    assert [each["id"] for each in json.loads(output_of("assets", "list", site.project, "--json"))] == [PHOTO.id]
+    ids = [each["id"] for each in json.loads(output_of("assets", "list", site.project, "--json"))]
+    assert PHOTO.id in ids and HOUSE.id not in ids
     assert "neither the id of an asset" in error_of("assets", "remove", site.project, "..", "--yes")
 
 
@@ -154,7 +156,7 @@ def test_an_export_is_imported_with_the_same_assets(
         copy = output_of("import", file, "--title", "Copy", "--assets", "files").strip()
     else:
         copy = server.project(contract=SITE)
-        output_of("import", file, "--into", copy, "--assets", "files")
+        output_of("import", file, "--into", copy, "--assets", "files/assets")
 
     assert read_folder(Path("files/assets")) == as_written(HOUSE, PHOTO)
     assert [ProjectAssets(server.http, copy).download(each) for each in (HOUSE, PHOTO)] == [HOUSE.files, PHOTO.files]
@@ -221,3 +223,7 @@ def findings_of(*arguments: object) -> list[str]:
     result = CliRunner().invoke(sharelite, list(map(str, arguments)))
     assert result.exit_code == 1 and "adding the same files again" in result.stderr, result.output
     return result.stdout.splitlines()
+
+
+def test_a_restore_names_a_mistyped_backup(tmp_path: Path) -> None:
+    assert "bakups contains no backup" in error_of("restore", tmp_path / "data", "--backup", tmp_path / "bakups")

@@ -9,6 +9,7 @@ type FolderHandle = FileSystemDirectoryHandle & { values(): AsyncIterable<Folder
 
 /** Rejects with StoreError. */
 export async function filesOf(input: AssetInput, name: string | undefined): Promise<NamedBlob[]> {
+  if (typeof input !== 'object' || input === null) throw invalid(`expected a file or a folder, got ${String(input)}`);
   // Not `instanceof`, because files may come from another frame. In a map of paths, each of these would be a Blob.
   const { size, slice, kind, dropEffect, length } = input as Record<string, unknown>;
   if (typeof size === 'number' && typeof slice === 'function') {

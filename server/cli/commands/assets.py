@@ -11,13 +11,16 @@ import msgspec
 from rich.filesize import decimal
 
 from ...storage.assets.asset_manifest import AssetInvalid
-from ...transfer.assets.asset_transfer import RETRY_SECONDS, asset_id, download, retry, upload
+from ...transfer.assets.asset_transfer import RETRY_SECONDS, asset_id, download, retry, similar_path, upload
 from ...transfer.assets.local_asset import LocalAsset
 from ...transfer.assets.portable_paths import check_portable
 from ..asset_folder import asset_progress, count_assets, remote_assets
 from ..command_failed import CommandFailed
 from ..remote_server import RemoteServer, pass_server, project_label, server_options
 from ..text_table import format_time, print_table
+
+#: Files that usually load others by relative paths.
+REFERRING_FILES = (".gltf", ".obj", "tileset.json", "metadata.json")
 
 
 @click.group()
@@ -65,11 +68,14 @@ def add(server: RemoteServer, project: str, sources: tuple[str, ...], path: str 
             with asset_progress(Path(source).name) as progress:
                 local = LocalAsset(Path(source), progress)
                 if path is not None and local.manifest.find(path) is None:
-                    raise CommandFailed(f"--path: {source} has no file {path!r}; it has {local.manifest.paths[0]!r}")
+                    similar = similar_path(path, local.manifest.paths)
+                    raise CommandFailed(f"--path: {source} has no file {path!r}; did you mean {similar!r}?")
                 added = upload(remote, local, progress, RETRY_SECONDS)
             top = min(each.count("/") for each in added.paths)
             for each in [path] if path is not None else [each for each in added.paths if each.count("/") == top]:
                 click.echo(f"asset:{added.id}/{each}")
+            if Path(source).is_file() and source.lower().endswith(REFERRING_FILES):
+                click.echo(f"warning: if {source} refers to other files, add its folder instead", err=True)
             try:
                 check_portable(added.paths)
             except AssetInvalid as problem:
@@ -154,3 +160,5 @@ def prune(server: RemoteServer, project: str, before: str | None, keep_days: int
         click.echo(each.id)
     verb = "would remove" if dry_run else "removed"
     click.echo(f"{verb} {count_assets(len(result.removed))} with {decimal(result.bytes)}", err=True)
+    if keep_days and not result.removed:
+        click.echo(f"Assets of the last {keep_days} days are always kept; see --keep-days.", err=True)

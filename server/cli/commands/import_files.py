@@ -141,6 +141,8 @@ def import_(
       sharelite import plan.db --assets plan-files
     """
     new = ProjectOptions(**options)
+    if assets is not None and assets.name == SUBFOLDER and not (assets / SUBFOLDER).exists():
+        assets = assets.parent  # the user has named the subfolder that `export` created
     with RemoteServer(url, token) as server:
         with open(file, "rb") as opened:
             is_database = opened.read(16) == MAGIC
@@ -217,7 +219,8 @@ def _import_database(
 
 def _import_assets(server: RemoteServer, project: str, ids: set[str], folder: Path | None) -> None:
     """After the rows, so that rows that are rejected upload nothing."""
-    resume = f"The rows are imported; add the rest with: sharelite assets add {project} {folder or 'DIR'}/{SUBFOLDER}/*"
+    shown = folder if folder is not None and (folder / SUBFOLDER).is_dir() else "DIR"
+    resume = f"The rows are imported; add the rest with: sharelite assets add {project} {shown}/{SUBFOLDER}/*"
     try:
         failures = add_assets(server, project, ids, folder)
     except ShareliteError as problem:

@@ -5,6 +5,7 @@ Worker threads make one attempt for each piece. Only the calling thread waits an
 
 from __future__ import annotations
 
+import difflib
 import errno
 import secrets
 import shutil
@@ -80,8 +81,13 @@ class AddedAsset(Struct, frozen=True):
         if path is None and len(self.paths) == 1:
             path = self.paths[0]
         if path not in self.paths:
-            raise ValueError(f"give the path of one of the asset's files, such as {self.paths[0]!r}")
+            raise ValueError(f"give the path of one of the asset's files, such as {similar_path(path, self.paths)!r}")
         return f"asset:{self.id}/{path}"
+
+
+def similar_path(path: str | None, paths: list[str]) -> str:
+    """The path that the user may have meant, or else the first one."""
+    return next(iter(difflib.get_close_matches(path or "", paths, 1)), paths[0])
 
 
 def asset_id(text: str) -> str:
