@@ -87,7 +87,7 @@ class EmbeddedTransfer:
         return self._call(lambda: self._put_manifest(id, encoded))
 
     def put_piece(self, id: str, number: int, content: bytes) -> bool:
-        async def read() -> bytes:
+        async def read(size: int) -> bytes:
             return content
 
         async def put() -> bool:

@@ -151,6 +151,8 @@ class AssetService:
         self.searches = SharedSlots(SEARCHES, 1, limits.workspace_share)
         #: By the node that has another store.
         self._paused_until: dict[str, float] = {}
+        self._slowed_writes = asyncio.Lock()
+        self._next_slowed_write = 0.0
         self.upload_slots = UploadSlots(limits)
         self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         #: Held while bytes are deleted. Hold it, inside `lock`, to pin an asset that has no pin and whose home is gone.
@@ -353,14 +355,22 @@ class AssetService:
             raise NotFound("the manifest of asset", id)
         return pin, manifest
 
-    async def put_piece(self, workspace: str, pin: Pin, manifest: AssetManifest, number: int, content: bytes) -> None:
-        """Raises AssetInvalid."""
+    async def put_piece(
+        self, workspace: str, pin: Pin, manifest: AssetManifest, number: int, content: bytes, is_slowed: bool
+    ) -> None:
+        """`is_slowed`: the sender is busy while others commit. Raises AssetInvalid."""
 
         def put() -> None:
             self.require_free_space(PIECE_BYTES)
             self.store.put_piece(pin, manifest, number, content)
 
-        await self.run(workspace, put)
+        if not is_slowed or self._data_disk is None:
+            return await self.run(workspace, put)
+        async with self._slowed_writes:  # a commit's sync waits for ours, so leave it half of the disk's time
+            await asyncio.sleep(self._next_slowed_write - time.monotonic())
+            started = time.monotonic()
+            await self.run(workspace, put)
+            self._next_slowed_write = 2 * time.monotonic() - started
 
     # Reading
 

@@ -46,13 +46,43 @@ PIPELINED_BYTES = 4096
 UNREAD_SECONDS = 60.0
 #: Time for a client to read the remaining data after a websocket was closed.
 LINGER_SECONDS = 5.0
+#: Bytes that are read at once: until the application asks for the body of a request, and afterwards.
+FIRST_READ_BYTES = 16 * KIB
+READ_BYTES = 256 * KIB
+
+
+class _LimitedReads(asyncio.BufferedProtocol):
+    """Lets an `HttpProtocol` choose how much is read. Otherwise, 1,000 uploads take 256 MB before any can be refused.
+
+    All connections of a server share `buffer`, because the event loop reads one at a time.
+    """
+
+    def __init__(self, protocol: HttpProtocol, buffer: memoryview) -> None:
+        self._protocol = protocol
+        self._buffer = buffer
+
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._buffer[: self._protocol.read_size]
+
+    def buffer_updated(self, nbytes: int) -> None:
+        self._protocol.data_received(bytes(self._buffer[:nbytes]))
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._protocol.connection_lost(exc)
+
+    def pause_writing(self) -> None:
+        self._protocol.pause_writing()
+
+    def resume_writing(self) -> None:
+        self._protocol.resume_writing()
 
 
 class HttpProtocol(HttpToolsProtocol):
     """HTTP with limits for the size and duration of request heads, and for clients that do not read responses."""
 
-    def __init__(self, limit: ConnectionLimit, max_head_bytes: int, **more: Any) -> None:
+    def __init__(self, limit: ConnectionLimit, max_head_bytes: int, read_buffer: memoryview, **more: Any) -> None:
         super().__init__(**more)
+        self._read_buffer = read_buffer
         self._max_head_bytes = max_head_bytes
         self._limit = limit
 
@@ -65,6 +95,7 @@ class HttpProtocol(HttpToolsProtocol):
         self._body_timer: asyncio.TimerHandle | None = None
         self._reader_timer: asyncio.TimerHandle | None = None
         super().connection_made(transport)
+        transport.set_protocol(_LimitedReads(self, self._read_buffer))
         self._wait_for_head()
         self._limit.add(transport, self.client[0] if self.client else "")
 
@@ -74,6 +105,10 @@ class HttpProtocol(HttpToolsProtocol):
         self._cancel(self._body_timer)
         self._cancel(self._reader_timer)
         super().connection_lost(exc)
+
+    @property
+    def read_size(self) -> int:
+        return FIRST_READ_BYTES if self._received < FIRST_READ_BYTES else READ_BYTES
 
     def data_received(self, data: bytes) -> None:
         self._unset_keepalive_if_required()
@@ -115,6 +150,8 @@ class HttpProtocol(HttpToolsProtocol):
     def on_body(self, body: bytes) -> None:
         if not self.scope.get(DISCARD_BODY):
             super().on_body(body)
+            if not self.cycle.response_complete and len(self.cycle.body) > FIRST_READ_BYTES // 2:
+                self.flow.pause_reading()  # until the application asks for it
 
     def on_message_complete(self) -> None:
         super().on_message_complete()
@@ -307,7 +344,7 @@ def uvicorn_config(app: ASGIApp, limits: Limits | None = None, **more: Any) -> u
     limit = ConnectionLimit(min(limits.connections, system.open_file_limit() // 2), limits.connection_buffers)
     return uvicorn.Config(
         app,
-        http=partial(HttpProtocol, limit, limits.header),  # type: ignore[arg-type]
+        http=partial(HttpProtocol, limit, limits.header, memoryview(bytearray(READ_BYTES))),  # type: ignore[arg-type]
         ws=partial(WebsocketProtocol, limit),  # type: ignore[arg-type]
         ws_max_size=limits.frame,
         ws_per_message_deflate=False,

@@ -85,7 +85,7 @@ class FairScheduler:
         earlier = self._messages.get(workspace, 0)
         self._messages[workspace] = earlier + 1 + size // KIB
         self._load.add(project, workspace)
-        return earlier < MESSAGES_PER_PASS and not self._is_slowed(project, workspace)
+        return earlier < MESSAGES_PER_PASS and not self.is_slowed(project, workspace)
 
     def count_mutation(self, project: str, workspace: str) -> None:
         """Hold busy tenants back until `release`, unless the project belongs to one."""
@@ -130,7 +130,7 @@ class FairScheduler:
     def _is_held(self, project: str, workspace: str) -> bool:
         return self._hold is not None and self._load.is_busy(project, workspace)
 
-    def _is_slowed(self, project: str, workspace: str) -> bool:
+    def is_slowed(self, project: str, workspace: str) -> bool:
         """Slowed tenants share one step in each pass, because an edit needs several passes before its batch runs."""
         return self._load.is_busy(project, workspace) and time.monotonic() < self._contended_until
 
@@ -154,7 +154,7 @@ class FairScheduler:
                 if projects:
                     self._waiting[workspace] = projects
                 step()
-                skips_busy = skips_busy or self._is_slowed(project, workspace)
+                skips_busy = skips_busy or self.is_slowed(project, workspace)
         finally:  # after everything that the steps have scheduled
             self._scheduled = False
             if self._next_queue(self._hold is not None) is not None:

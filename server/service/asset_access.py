@@ -116,18 +116,18 @@ class AssetAccess:
                     raise CannotWriteAssets(rights.role.name)
         return rights
 
-    async def put_piece(self, id: str, number: int, client: str, read: Callable[[], Awaitable[bytes]]) -> None:
-        """Store a piece, which is only `read` if there is room. `client`: whose limit it counts towards. Raises
-        NotFound before the manifest, AssetInvalid, RateLimited."""
+    async def put_piece(self, id: str, number: int, client: str, read: Callable[[int], Awaitable[bytes]]) -> None:
+        """Store a piece, which is only `read` if there is room. `read` gets its size. `client`: whose limit it counts
+        towards. Raises NotFound before the manifest, AssetInvalid, RateLimited."""
         access = self._access
         await self._require_upload()
         async with self._assets.upload_slots.hold(self._workspace, client, access.is_guest):
             pin, manifest = await self._assets.find_upload(access.record, _valid_id(id))
             if not 0 <= number < len(manifest.pieces):
                 raise AssetInvalid(f"there is no piece {number}: the asset has {len(manifest.pieces)}, counted from 0")
-            content = await read()
+            content = await read(manifest.piece_size(number))
             await self._require_upload()
-            await self._assets.put_piece(self._workspace, pin, manifest, number, content)
+            await self._assets.put_piece(self._workspace, pin, manifest, number, content, access.share.is_slowed)
             access.services.metrics.asset_bytes_received.inc(len(content))
 
     async def page(self, after: str, limit: int) -> AssetPage:

@@ -61,6 +61,11 @@ class FairShare:
     async def wait_for_turn(self) -> None:
         await self._catalog.scheduler.wait_for_turn(self._queue, self._workspace)
 
+    @property
+    def is_slowed(self) -> bool:
+        """Whether this tenant is busy while a quiet one writes."""
+        return self._catalog.scheduler.is_slowed(self._queue, self._workspace)
+
     async def pace_message(self, size: int) -> None:
         """Call this before a message of a socket is decoded. It waits only if the workspace has sent many."""
         if self._limits_messages and not self._catalog.scheduler.count_message(self._queue, self._workspace, size):

@@ -69,14 +69,14 @@ class BinaryBody:
         if not self._is_read and "expect" not in self._request.headers:
             await _drain(self._request)
 
-    async def read(self, limit: int, pause: Pause | None = None) -> bytes:
-        """`pause`: awaited after each chunk. Raises TooLarge, HttpError."""
+    async def read(self, limit: int, pause: Pause | None = None, expected: int = 0) -> bytes:
+        """See `collect`. Raises TooLarge, HttpError."""
         request = self._request
         kind = request.headers.get("content-type", "").partition(";")[0].strip().lower()
         if kind != "application/octet-stream":
             raise HttpError("unsupported_media_type", "the body must be application/octet-stream")
         self._is_read = True
-        return await collect(request, limit, backend(request).settings.limits.body_seconds, pause)
+        return await collect(request, limit, backend(request).settings.limits.body_seconds, pause, expected)
 
 
 async def read_json(request: Request, kind: type[T], empty: T | None) -> T:
@@ -120,11 +120,15 @@ async def read(request: Request, limit: int, seconds: float) -> bytes:
     return raw
 
 
-async def collect(request: Request, limit: int, seconds: float, pause: Pause | None = None) -> bytes:
-    """Read a body of any type. Raises TooLarge, Unavailable, and HttpError if it arrives too slowly."""
+async def collect(request: Request, limit: int, seconds: float, pause: Pause | None = None, expected: int = 0) -> bytes:
+    """Read a body of any type. Raises TooLarge, Unavailable, and HttpError if it arrives too slowly.
+
+    `pause` is awaited after each chunk. `expected` bytes are allocated at once, because growing buffers fragment the
+    memory; pass it only if the number of such requests is limited.
+    """
     start = asyncio.get_running_loop().time()
     size = 0
-    body = io.BytesIO()  # joining chunks at the end would need twice the memory, and block the event loop
+    body = io.BytesIO(bytes(expected))  # joining chunks would need twice the memory, and block the event loop
     memory = backend(request).reserve_memory(request)
     try:
         async with asyncio.timeout(seconds) as timeout:
@@ -151,6 +155,7 @@ async def collect(request: Request, limit: int, seconds: float, pause: Pause | N
     if size > limit:
         await _drain(request)
         raise TooLarge("the request body", size, limit)
+    body.truncate(size)
     return body.getvalue()
 
 

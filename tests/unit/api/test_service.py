@@ -44,7 +44,7 @@ READS: list[Action] = [
 ]
 WRITES: list[Action] = [
     lambda access: AssetAccess(access).begin_upload(ASSET.id, ASSET.manifest),
-    lambda access: AssetAccess(access).put_piece(ASSET.id, 0, "eve", lambda: asyncio.sleep(0, ASSET.pieces[0])),
+    lambda access: AssetAccess(access).put_piece(ASSET.id, 0, "eve", lambda _: asyncio.sleep(0, ASSET.pieces[0])),
     lambda access: AssetAccess(access).page("", 10),
     lambda access: AssetAccess(access).remove(ASSET.id),
     lambda access: access.mutate(Mutation("eve", Edit(()))),
