@@ -61,6 +61,8 @@ LISTING_WAIT_SECONDS = 30.0
 SEARCHES = 4
 #: The part of each limit and quota that guests can fill. A manifest alone counts, and a full workspace cannot commit.
 GUEST_SHARE = 0.9
+#: The longest pause between the pieces of busy tenants.
+MAX_PAUSE_SECONDS = 0.5
 #: The user of the catalog's commits.
 USER = "sharelite"
 
@@ -370,7 +372,8 @@ class AssetService:
             await asyncio.sleep(self._next_slowed_write - time.monotonic())
             started = time.monotonic()
             await self.run(workspace, put)
-            self._next_slowed_write = 2 * time.monotonic() - started
+            ended = time.monotonic()
+            self._next_slowed_write = ended + min(ended - started, MAX_PAUSE_SECONDS)
 
     # Reading
 
