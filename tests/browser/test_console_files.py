@@ -16,6 +16,7 @@ from tests.support.project_assets import AssetFiles, ProjectAssets
 from tests.support.sample_files import SITE, choose, drop, gltf_folder, landscape, write_files
 from tests.support.server_thread import ServerThread
 from tests.support.tenants import Caller, login
+from tests.support.waiting import wait_for
 from tests.support.web_console import button, cell, follow, row, submit
 
 OWNER = "ada:acme:owner"
@@ -61,6 +62,7 @@ def test_files_and_folders_are_added_shown_and_downloaded(
     expect_image(card(page, "pier.png"))
     drop(page.get_by_role("heading", name="Files"), write_files(tmp_path / "hall", MODEL.files))
     expect(page.get_by_text("2 files · 1 folder")).to_be_visible()
+    wait_for(lambda: assets.get(MODEL).json().get("state") == "ready")
     assert assets.download(MODEL) == MODEL.files
     assert serious_violations(page, "files") == []
 

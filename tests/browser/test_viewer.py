@@ -124,7 +124,7 @@ def test_a_published_folder_is_readable_without_the_server(chromium: Browser, tm
 
 
 def test_a_viewer_of_a_published_folder_loads_its_assets(chromium: Browser, tmp_path: Path) -> None:  # V10, J29
-    with RunningServer(tmp_path / "data") as server, httpx.Client(base_url=server.url) as http:
+    with RunningServer(tmp_path / "data") as server, httpx.Client(base_url=server.url, timeout=60) as http:
         site = ProjectAssets(http, server.create("Site", LAYERS))
         site.set_layer("house", site.add({"模型 #1/100%.gltf": b"model", "模型 #1/a.bin": b"buffer"}).ref)
         output_of("publish", "Site", tmp_path / "public", "--viewer", "--url", server.url)

@@ -271,9 +271,11 @@ def test_slow_senders_use_only_their_share_of_the_slots(store: StoreUnderTest) -
 
 
 def test_a_sender_that_stalls_loses_its_slot(store: StoreUnderTest) -> None:  # J19
+    with serve(store) as server:
+        created = new_project(server)
+        created.missing(SMALL)
     with serve(store, asset_pieces=1, body_seconds=0.3) as server:
-        assets = new_project(server)
-        wait_for(lambda: assets.put_manifest(SMALL).status_code == 200)
+        assets = ProjectAssets(server.http, created.project, OWNER)
 
         with closing(begin_piece(server.port, assets, SMALL)) as stalled:
             assert status_of(stalled) == 408
