@@ -64,6 +64,7 @@ class ReplicatedCatalog:
         self._follow_task: asyncio.Task[None] | None = None
         self._sweep_task: asyncio.Task[None] | None = None
         self._sweep_due = asyncio.Event()
+        self._removing = asyncio.Lock()
         self._opening: dict[str, asyncio.Task[None]] = {}
 
     async def start(self) -> None:
@@ -91,8 +92,13 @@ class ReplicatedCatalog:
                     await self._sweep_due.wait()
 
     async def _remove(self, project: str) -> None:
+        """If the files cannot be deleted, the next sweep tries again: this node must go on following the catalog."""
         self._cluster.apply_queue(project).close()
-        await self._replicas.remove(project)
+        async with self._removing:  # a sweep can find the project whose deletion is just being applied
+            try:
+                await self._replicas.remove(project)
+            except OSError as problem:
+                logger.warning("the files of the deleted project %s stay for now: %s", project, problem)
 
     @property
     def ready(self) -> bool:
@@ -191,6 +197,9 @@ class ReplicatedCatalog:
                     await self._apply_commits(own)
                     self._notify()
                 await self._wait_for_change()
+        except (apsw.Error, OSError) as problem:
+            logger.exception("the catalog cannot follow the cluster")
+            self._on_io_error(problem)
         finally:
             subscription.close()
 

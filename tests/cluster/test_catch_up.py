@@ -166,6 +166,23 @@ def test_entries_wait_while_the_disk_is_full(cluster: InProcessCluster, caplog: 
     wait_for(lambda: texts(cluster, "c", project) == ["one", "two"])
 
 
+def test_a_node_that_cannot_delete_files_keeps_following_the_catalog(
+    cluster: InProcessCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    deleted = cluster.project()
+    remove_folder = Files.remove_folder
+
+    def fail_at_c(files: Files, path: Path) -> None:
+        if path == cluster.folder / "c" / "projects" / deleted:
+            raise PermissionError(path)
+        remove_folder(files, path)
+
+    monkeypatch.setattr(Files, "remove_folder", fail_at_c)
+    assert cluster["a"].http.delete(f"/v1/projects/{deleted}").status_code == 204
+
+    assert texts(cluster, "c", cluster.project(), "?level=strict") == []
+
+
 def test_a_node_fetches_entries_that_were_trimmed_during_its_absence(cluster: InProcessCluster) -> None:  # K10
     project = cluster["a"].project("stays")
     dropped = cluster["a"].project("goes")
