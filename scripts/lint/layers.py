@@ -36,7 +36,7 @@ SERVER_LAYERS: Layers = (
     ("common", "config", "platforms"),
 )
 CLIENT_LAYERS: Layers = (
-    ("index", "sqljs", "plugin", "tables", "devtools", "formily", "tools"),
+    ("index", "sqljs", "plugin", "tables", "devtools", "formily", "panel", "tools"),
     ("forms",),
     ("react", "vue", "svelte"),
     # Opening a store continues the uploads of assets, which also serve viewers, which can open a store.

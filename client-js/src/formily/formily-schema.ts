@@ -45,7 +45,7 @@ function schemaOf(node: FieldNode, component: NonNullable<SchemaOptions['compone
     ...(node.description === undefined ? {} : { description: node.description }),
     ...(node.required && node.kind !== 'object' ? { required: true } : {}),
     ...(node.readOnly ? { readOnly: true } : {}),
-    ...(node.choices === undefined ? {} : { enum: node.choices.map((value) => ({ label: String(value), value })) }),
+    ...(node.choices === undefined ? {} : { enum: node.choices.map(({ title, value }) => ({ label: title, value })) }),
     ...component(node),
     ...node.extra,
     ...(node.kind === 'object' ? { properties: inner } : {}),

@@ -1,14 +1,22 @@
 /**
  * Describes the fields of a form from the contract: title, type, limits, choices and `x-` keywords. All `x-` keywords
- * except `x-sql` are passed on unchanged for UI libraries.
+ * except `x-sql` and `x-i18n` are passed on unchanged for UI libraries.
  */
 import type { Tree } from '../api.js';
+import { isObject } from '../capture/wire.js';
 import type { Contract, Leaf, Node, Table } from '../contract/model.js';
 import { readContract } from '../contract/read-contract.js';
-import { sqlOf } from '../contract/contract-schema.js';
-import { listedValues } from '../contract/unions.js';
+import { sqlOf, type Schema } from '../contract/contract-schema.js';
+import { listedValues, unionKeyword } from '../contract/unions.js';
 import { parsePath } from '../paths/place.js';
 import { memo } from '../memo.js';
+
+/** A value that a property may have, and what to call it. */
+export interface FieldChoice {
+  value: Tree;
+  /** The `title` beside its `const`, or else the value as text. */
+  title: string;
+}
 
 /** A property, object or list of the contract. */
 export interface FieldNode {
@@ -25,7 +33,7 @@ export interface FieldNode {
   step?: number;
   /** Maximum length of a text. */
   maxLength?: number;
-  choices?: Tree[];
+  choices?: FieldChoice[];
   /** The table that this property refers to. */
   references?: string;
   /** `asset` for a reference to a file; see `AssetField`. */
@@ -34,7 +42,7 @@ export interface FieldNode {
   pattern?: string;
   /** Set for a shared text. Connect its input with `sharelite/text`. */
   sharedText?: 'plain' | 'rich';
-  /** The `x-` keywords of the contract, except `x-sql`. */
+  /** The `x-` keywords of the contract, except `x-sql` and `x-i18n`. */
   extra: Record<string, unknown>;
   /** For an object, its properties. For a list, the properties of an item. */
   fields: FieldNode[];
@@ -42,12 +50,27 @@ export interface FieldNode {
   key?: readonly string[];
 }
 
-/** The fields at a path: of a row, or of the rows of a list. Throws StoreError if the contract has no such place. */
-export function fieldsAt(document: Record<string, unknown>, path: string): FieldNode {
+/**
+ * The fields at a path: of a row, or of the rows of a list. With a `language` such as `zh` or `zh-CN`, titles and
+ * descriptions come from `x-i18n` where it has them. Throws StoreError if the contract has no such place.
+ */
+export function fieldsAt(document: Record<string, unknown>, path: string, language = ''): FieldNode {
   const place = parsePath(contractOf(document), path);
-  if (place.kind === 'list') return listNode(place.table.name, place.table);
-  if (place.kind === 'leaf') return leafNode(place.node);
-  return objectNode(place.node.name, place.node.schema, place.node.properties, true);
+  if (place.kind === 'list') return listNode(place.table.name, place.table, language);
+  if (place.kind === 'leaf') return leafNode(place.node, language);
+  return objectNode(place.node.name, place.node.schema, place.node.properties, true, language);
+}
+
+const LABEL_PROPERTIES = ['name', 'title', 'label'];
+
+/**
+ * What to call a row: the first text among the properties that `x-label` lists, by default `name`, `title` and `label`.
+ * `node`: the fields of the row or of its list. undefined if all of them are empty.
+ */
+export function rowLabel(node: FieldNode, row: unknown): string | undefined {
+  if (!isObject(row)) return undefined;
+  const values = [node.extra['x-label'] ?? LABEL_PROPERTIES].flat().map((name) => row[String(name)]);
+  return values.map((value) => (typeof value === 'number' ? String(value) : text(value))).find(Boolean);
 }
 
 /**
@@ -65,29 +88,25 @@ function contractOf(document: Record<string, unknown>): Contract {
 
 type Properties = ReadonlyMap<string, Node>;
 
-function nodeOf(node: Node): FieldNode {
-  if (node.kind === 'leaf') return leafNode(node);
-  if (node.kind === 'list') return listNode(node.name, node.table);
-  return objectNode(node.name, node.schema, node.properties, !node.sparse);
+function nodeOf(node: Node, language: string): FieldNode {
+  if (node.kind === 'leaf') return leafNode(node, language);
+  if (node.kind === 'list') return listNode(node.name, node.table, language);
+  return objectNode(node.name, node.schema, node.properties, !node.sparse, language);
 }
 
 function objectNode(
   name: string,
-  schema: Record<string, unknown>,
+  schema: Schema,
   properties: Properties,
   required: boolean,
+  language: string,
 ): FieldNode {
-  return { ...labelsOf(name, schema), kind: 'object', required, fields: [...properties.values()].map(nodeOf) };
+  const fields = [...properties.values()].map((node) => nodeOf(node, language));
+  return { ...labelsOf(name, schema, language), kind: 'object', required, fields };
 }
 
-function listNode(name: string, { root, own }: Table): FieldNode {
-  return {
-    ...labelsOf(name, root.schema),
-    kind: 'list',
-    required: false,
-    fields: [...root.properties.values()].map(nodeOf),
-    key: own,
-  };
+function listNode(name: string, { root, own }: Table, language: string): FieldNode {
+  return { ...objectNode(name, root.schema, root.properties, false, language), kind: 'list', key: own };
 }
 
 const KINDS: Record<string, FieldNode['kind']> = {
@@ -97,7 +116,7 @@ const KINDS: Record<string, FieldNode['kind']> = {
   boolean: 'boolean',
 };
 
-function leafNode(leaf: Leaf): FieldNode {
+function leafNode(leaf: Leaf, language: string): FieldNode {
   const { schema, form, kinds } = leaf;
   // A text holds every decimal exactly, and Pydantic accepts decimals as numbers or texts.
   const isDecimal = 'anyOf' in schema && kinds.size === 2 && kinds.has('string') && kinds.has('number');
@@ -108,7 +127,7 @@ function leafNode(leaf: Leaf): FieldNode {
       ? schema[keyword]
       : undefined;
   return {
-    ...labelsOf(leaf.name, schema),
+    ...labelsOf(leaf.name, schema, language),
     kind: form === 'base64' ? 'bytes' : (KINDS[kind ?? ''] ?? 'json'),
     ...omitUndefined({
       default: leaf.default,
@@ -117,7 +136,7 @@ function leafNode(leaf: Leaf): FieldNode {
       step: number('multipleOf') ?? (kind === 'integer' ? 1 : undefined),
       maxLength: number('maxLength'),
       references: text(sqlOf(schema).references),
-      choices: listedValues(schema)?.filter((value) => value !== null) as Tree[] | undefined,
+      choices: choicesOf(schema, language),
       format: text(schema.format),
       pattern: text(schema.pattern),
       sharedText: sqlOf(schema).sharedText as FieldNode['sharedText'],
@@ -127,19 +146,38 @@ function leafNode(leaf: Leaf): FieldNode {
   };
 }
 
+function choicesOf(schema: Schema, language: string): FieldChoice[] | undefined {
+  const alternatives = ((schema[unionKeyword(schema) ?? ''] ?? []) as unknown[]).filter(isObject);
+  const titles = new Map(alternatives.map((one) => [one.const, text(translate(one, language).title)]));
+  const values =
+    listedValues(schema) ?? (alternatives.length > 0 && !titles.has(undefined) ? [...titles.keys()] : undefined);
+  return values
+    ?.filter((value) => value !== null)
+    .map((value) => ({ value: value as Tree, title: titles.get(value) ?? text(value) ?? JSON.stringify(value) }));
+}
+
+/** The schema with the annotations that `x-i18n` has for a language, or else for its primary subtag. */
+function translate(schema: Schema, language: string): Schema {
+  const { 'x-i18n': translations, ...rest } = schema;
+  const found = isObject(translations) && (translations[language] ?? translations[language.split('-')[0]!]);
+  return isObject(found) ? { ...rest, ...found } : rest;
+}
+
 function labelsOf(
   name: string,
-  schema: Record<string, unknown>,
+  schema: Schema,
+  language: string,
 ): Pick<FieldNode, 'name' | 'title' | 'description' | 'readOnly' | 'extra'> {
-  const { title, description, readOnly } = schema;
+  const translated = translate(schema, language);
+  const { title, description } = translated;
   const extra = Object.fromEntries(
-    Object.entries(schema).filter(([keyword]) => keyword.startsWith('x-') && keyword !== 'x-sql'),
+    Object.entries(translated).filter(([keyword]) => keyword.startsWith('x-') && keyword !== 'x-sql'),
   );
   return {
     name,
     title: typeof title === 'string' ? title : humanize(name),
     ...(typeof description === 'string' ? { description } : {}),
-    readOnly: readOnly === true,
+    readOnly: schema.readOnly === true,
     extra,
   };
 }

@@ -71,7 +71,7 @@ describe('fields of a contract', () => {
     expect(look).toMatchObject({
       kind: 'object',
       title: 'Look',
-      fields: [{ choices: ['red', 'blue'] }, { kind: 'json' }],
+      fields: [{ choices: [{ value: 'red' }, { value: 'blue' }] }, { kind: 'json' }],
     });
     expect(points).toMatchObject({ kind: 'list', fields: [{ name: 'id' }, { name: 'x', step: 0.5 }] });
   });
@@ -88,7 +88,7 @@ describe('fields of a contract', () => {
 
   it('can be listed for a list, an object or one property (G4)', () => {
     expect(fieldsAt(document, 'sign').kind).toBe('list');
-    expect(fieldsAt(document, 'sign/1/look/ink').choices).toEqual(['red', 'blue']);
+    expect(fieldsAt(document, 'sign/1/look/ink').choices?.map(({ title }) => title)).toEqual(['red', 'blue']);
     expect(() => fieldsAt(document, 'sign/1/none')).toThrow('no property none');
   });
 });

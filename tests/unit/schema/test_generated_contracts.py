@@ -70,8 +70,9 @@ def test_the_browser_agrees_with_the_server(name: str) -> None:  # C3, C5
 
 def test_forms_see_through_a_union_with_null() -> None:  # C3
     fields = {name: found["field"] for name, found in in_browser().items()}
-    assert (fields["zod: nullable enum"]["choices"], fields["zod: nullable enum"]["required"]) == (["a", "b"], False)
-    assert fields["zod: literals"]["choices"] == ["a", "b"]
+    choices = [{"value": each, "title": each} for each in "ab"]
+    assert (fields["zod: nullable enum"]["choices"], fields["zod: nullable enum"]["required"]) == (choices, False)
+    assert fields["zod: literals"]["choices"] == choices
     assert fields["pydantic: date"]["format"] == "date"
     assert "maximum" not in fields["zod: integer"]
 
