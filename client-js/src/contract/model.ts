@@ -87,6 +87,8 @@ export interface Table {
   order: string | undefined;
   /** The column that refers to a parent row in the same table. */
   tree: string | undefined;
+  /** Of the array, for its title. That of a row is `root.schema`. Empty for a singleton. */
+  schema: Record<string, unknown>;
   root: Branch;
   parent: Table | undefined;
   /** Nested lists of its rows, in objects of any depth. */

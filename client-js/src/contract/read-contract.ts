@@ -72,6 +72,7 @@ class Reader {
     table.own = sql.key === undefined ? [hasId ? 'id' : '_id'] : ([sql.key].flat() as string[]);
     table.hidden = /^_(id|rowid_)$/.test(table.own.join());
     table.key = [...(parent?.key ?? []).map((column) => `_parent.${column}`), ...table.own];
+    table.schema = schema;
     table.parent = parent;
     table.order = (sql.order as string | undefined) ?? (parent ? '_order' : undefined);
     table.tree = sql.tree as string | undefined;
@@ -207,6 +208,7 @@ function emptyTable(name: string): Table {
     hidden: false,
     order: undefined,
     tree: undefined,
+    schema: {},
     root: emptyBranch('', ''),
     parent: undefined,
     children: [],

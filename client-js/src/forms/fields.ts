@@ -48,6 +48,8 @@ export interface FieldNode {
   fields: FieldNode[];
   /** For a list: the key properties, whose values identify an item in a path. */
   key?: readonly string[];
+  /** For a list: what one item is called, such as "Point" in the list "Points". */
+  itemTitle?: string;
 }
 
 /**
@@ -105,8 +107,11 @@ function objectNode(
   return { ...labelsOf(name, schema, language), kind: 'object', required, fields };
 }
 
-function listNode(name: string, { root, own }: Table, language: string): FieldNode {
-  return { ...objectNode(name, root.schema, root.properties, false, language), kind: 'list', key: own };
+function listNode(name: string, { schema, root, own }: Table, language: string): FieldNode {
+  const item = objectNode(name, root.schema, root.properties, false, language);
+  const { title, description } = translate(schema, language);
+  const labels = omitUndefined({ title: text(title), description: text(description) });
+  return { ...item, ...labels, kind: 'list', key: own, itemTitle: item.title };
 }
 
 const KINDS: Record<string, FieldNode['kind']> = {

@@ -86,6 +86,13 @@ describe('fields of a contract', () => {
     for (const [path, kind] of shown) expect([path, fieldsAt(contract, path).kind]).toEqual([path, kind]);
   });
 
+  it('have one title for a list and one for its items', () => {
+    const items = { type: 'object', title: 'Door', properties: { id: { type: 'string' } } };
+    const door = { type: 'array', title: 'Doors', 'x-i18n': { zh: { title: '门' } }, items };
+    expect(fieldsAt({ properties: { door } }, 'door')).toMatchObject({ title: 'Doors', itemTitle: 'Door' });
+    expect(fieldsAt({ properties: { door } }, 'door', 'zh').title).toBe('门');
+  });
+
   it('can be listed for a list, an object or one property (G4)', () => {
     expect(fieldsAt(document, 'sign').kind).toBe('list');
     expect(fieldsAt(document, 'sign/1/look/ink').choices?.map(({ title }) => title)).toEqual(['red', 'blue']);
