@@ -6,7 +6,7 @@ RUN := @sh scripts/python.sh
 install:      ## Python environment, browser client and demo, ready to serve
 	$(RUN) scripts/install.py
 
-demo:         ## the scene editor on real data; prints its address, and builds the documentation meanwhile
+demo:         ## the site editor with real lidar; prints its address, and builds the documentation meanwhile
 	$(RUN) scripts/install.py --without-docs
 	@nice sh scripts/python.sh scripts/install.py > /dev/null & exec .venv/bin/sharelite demo
 
@@ -47,4 +47,4 @@ bench: develop ## run all benchmarks and compare the results with their gates
 	@.venv/bin/python -m bench
 
 clean:        ## delete everything that was built or installed; data directories stay
-	rm -rf .venv .install node_modules client-js/dist client-js/reference server/static/console demo/dist server/static/client server/static/demo server/static/docs server/static/demo-operations.json.gz
+	rm -rf .venv .install node_modules client-js/dist client-js/reference server/static/console demo/dist server/static/client server/static/demo server/static/docs server/static/demo-data

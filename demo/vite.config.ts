@@ -2,24 +2,12 @@ import { createHash } from 'node:crypto';
 import { readFileSync, readdirSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import react from '@vitejs/plugin-react';
-import { defineConfig, type Plugin, type UserConfig } from 'vite';
+import { defineConfig, type UserConfig } from 'vite';
 import { preload } from './preload';
 
 const SERVER = 'http://127.0.0.1:8080';
 
-const CONTRACT = 'annotation.schema.json';
 const WORKER = 'service-worker.js';
-
-/** Copies the contract next to the page, so that the wheel includes it. */
-function contract(): Plugin {
-  const source = (): string => readFileSync(new URL(`../contracts/${CONTRACT}`, import.meta.url), 'utf8');
-  return {
-    name: 'contract',
-    generateBundle() {
-      this.emitFile({ type: 'asset', fileName: CONTRACT, source: source() });
-    },
-  };
-}
 
 /** The folder that the server serves at /demo. */
 const OUT = '../server/static/demo';
@@ -55,7 +43,7 @@ export default defineConfig(({ mode }) =>
     : {
         // Relative: a proxy may serve Sharelite below a path.
         base: './',
-        plugins: [react(), contract(), preload()],
+        plugins: [react(), preload()],
         build: { outDir: OUT, emptyOutDir: true, target: 'es2022', assetsInlineLimit: 0, chunkSizeWarningLimit: 900 },
         worker: { format: 'es' },
         optimizeDeps: { exclude: ['sharelite', '@sqlite.org/sqlite-wasm'] },

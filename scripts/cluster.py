@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import secrets
 import signal
 import subprocess
 import sys
@@ -13,8 +12,7 @@ import time
 import urllib.request
 from pathlib import Path
 
-from sharelite.cli.command_failed import CommandFailed
-from sharelite.cli.commands.demo import CONTRACT, PROJECT, batches_to_load, packaged_operations
+from sharelite.cli.demo_projects import CONTRACT, DEMO_DATA, load_projects, packaged_projects
 from sharelite.cli.remote_server import RemoteServer
 from sharelite.common.errors import ShareliteError
 
@@ -35,7 +33,8 @@ def main(folder: Path) -> None:
         for name in NODES:
             wait_for_path("/readyz", name, running[name], folder)
         wait_for_path(f"/v1/contracts/{CONTRACT}", "a", running["a"], folder)  # The leader creates it.
-        load_demo(NODES["a"])
+        with RemoteServer(f"http://127.0.0.1:{NODES['a']}", None) as server:
+            load_projects(server, packaged_projects(), DEMO_DATA)
         for name, port in NODES.items():
             print(f"node {name}  http://127.0.0.1:{port}/demo/   process {running[name].pid}, log {folder / name}.log")
         print("Try kill -9 on one node and keep editing at another. Restart it with the command at the top of its log.")
@@ -78,24 +77,6 @@ def wait_for_path(path: str, name: str, process: subprocess.Popen[bytes], folder
         except OSError:
             time.sleep(0.1)
     sys.exit(f"node {name} did not come up; see {folder / name}.log")
-
-
-def load_demo(port: int) -> None:
-    """Load the demo's project; an earlier run may have been interrupted.
-
-    Each batch has an id, so a batch whose response is lost, for example during a leader change, can be sent again
-    without a second effect. Raises Remote, CommandFailed.
-    """
-    with RemoteServer(f"http://127.0.0.1:{port}", None) as server:
-        existing = next(server.projects(name=PROJECT), None)
-        project = existing or server.request("POST", "/v1/projects", {"name": PROJECT, "contract": CONTRACT})
-        version = server.request("GET", f"/v1/projects/{project['id']}")["version"]
-        client = secrets.token_hex(16)
-        for number, batch in enumerate(batches_to_load(packaged_operations(), version), 1):
-            rows = [[each.op, each.table, list(each.key), dict(each.values)] for each in batch]
-            status, answer = server.push(project["id"], {"id": [client, number], "changes": rows, "tag": "load"})
-            if status != 200:
-                raise CommandFailed(answer["error"]["message"])
 
 
 if __name__ == "__main__":

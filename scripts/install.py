@@ -156,8 +156,10 @@ def build(folder: Path, target: Path) -> None:
 
 def pack_demo_data() -> None:
     """Pack the demo's data next to its page, so that the wheel contains them."""
-    sources = digest([*ROOT.glob("demo/data/*.py"), ROOT / "pyproject.toml"])
-    target = STATIC / "demo-operations.json.gz"
+    sources = digest(
+        [*ROOT.glob("demo/data/*.py"), *ROOT.glob("demo/data/files/*"), *ROOT.glob("contracts/*"), CONSTRAINTS]
+    )
+    target = STATIC / "demo-data"
     pack: list[str | Path] = [VENV_PYTHON, "-m", "demo.data.pack", target]
     step("demo-data", sources, [target], lambda: run(pack, "packing the demo's data"))
 

@@ -28,7 +28,7 @@ BUILT = (
     "server/static/console/index.html",
     "server/static/demo/index.html",
     "server/static/docs/index.html",
-    "server/static/demo-operations.json.gz",
+    "server/static/demo-data/projects.json",
 )
 
 

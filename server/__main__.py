@@ -22,7 +22,7 @@ from .common.errors import ShareliteError
 COMMANDS = {
     "serve": "Start a server on a data directory.",
     "cluster": "Set up a cluster, show its status, change its members.",
-    "demo": "Start the demo: a map editor with 25,000 cities.",
+    "demo": "Start the demo: an editor for building sites.",
     "contract": "Check contracts, push them to a server and upgrade its projects.",
     "projects": "List, create, fork, change and delete projects.",
     "members": "Share a project with users.",
@@ -78,7 +78,7 @@ def sharelite() -> None:
     Getting started:
       sharelite serve data                       start a server at http://127.0.0.1:8080
       sharelite serve data --contracts contracts the same, with the contracts in a folder
-      sharelite demo                             try the map editor with real data
+      sharelite demo                             try the site editor with real lidar
       sharelite COMMAND --help                   options and examples of a command
     """
 

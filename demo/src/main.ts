@@ -1,5 +1,5 @@
 /** Entry point. Requests the project immediately and loads the page in parallel. */
-import { openFromAddress, projectIn } from './open';
+import { openFromAddress } from './open';
 import '@fontsource-variable/inter/wght.css';
 import './style.css';
 
@@ -10,7 +10,6 @@ import './style.css';
 const TIMEOUT_MS = 150;
 
 const address = new URLSearchParams(location.search);
-const project = projectIn(address);
 let onRequested = (): void => undefined;
 const downloading = new Promise<void>((resolve) => {
   onRequested = resolve;
@@ -31,4 +30,4 @@ if (import.meta.env.PROD && 'serviceWorker' in navigator)
   void page
     .then(() => navigator.serviceWorker.register('service-worker.js'))
     .catch((error: unknown) => console.warn('The demo will not start offline:', error));
-void page.then(({ show }) => show(opened, downloading, project, address.has('panel')));
+void page.then(({ show }) => show(opened));

@@ -1,15 +1,8 @@
 /** Reads the project, engine and token from the page's URL and opens the project. */
 import { openStoreOn, type OpenOptions, type Store } from 'sharelite';
 import type { Viewer } from 'sharelite/viewer';
-import type { Project } from '../types/project';
 import { deviceOptions } from './signIn';
 import { BROWSER_ID } from './storage';
-
-declare module 'sharelite' {
-  interface Register {
-    project: Project;
-  }
-}
 
 /** `project`: its displayed name. `viewer`: only in the read-only view. */
 export interface Opened {
@@ -43,7 +36,7 @@ export async function openFromAddress(address: URLSearchParams, onRequested: () 
 }
 
 /** The parts of the contract that the page needs. */
-const REQUIRED_TABLES = ['scene', 'layer', 'annotation', 'route', 'area'];
+const REQUIRED_TABLES = ['site', 'layer', 'storey', 'element', 'annotation', 'clip', 'drawing', 'route', 'shot'];
 
 export class NotAScene extends Error {
   constructor(readonly missing: readonly string[]) {
@@ -61,7 +54,7 @@ export function assertScene({ contract }: Pick<Store, 'contract'>): void {
 
 /** A project id or `name:...`. */
 export function projectIn(address: URLSearchParams): string {
-  return address.get('project') || 'name:World';
+  return address.get('project') || 'name:Riverside';
 }
 
 /** The same in all windows of a browser, unless the URL names the user. */

@@ -38,7 +38,6 @@ FORBIDDEN = (
     ),
     (r"server/(?!platforms/).*\.py", r"sys\.platform|os\.name|platform\.system", "move this to server/platforms/"),
     (r"server/.*\.py", r"\bread_text\(\)|\bwrite_text\([^,\n]*\)$", "name the encoding; on Windows it is not UTF-8"),
-    (r"demo/src/panel/(Form|controls)\.tsx", r"^import (?!type )[^;]*'sharelite", "widgets do not use the store"),
 )
 TEST_FOLDERS = "unit|http|cluster|simulation|crash|browser|compat|repository|support|typings"
 

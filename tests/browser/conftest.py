@@ -12,8 +12,8 @@ import pytest
 from playwright.sync_api import Browser, Page, sync_playwright
 
 from scripts.browser import FLAGS, find
-from tests.support.scene_editor import Scene
-from tests.support.server_process import RunningServer
+from tests.support.demo_server import DemoServer
+from tests.support.site_editor import SiteWindow
 
 #: Pages from this name do not count as HTTPS.
 INSECURE_HOST = "--host-resolver-rules=MAP app.example 127.0.0.1"
@@ -67,17 +67,19 @@ def open_window(chromium: Browser) -> Iterator[Open]:
 
 
 @pytest.fixture(scope="module", params=ENGINES_OF_MAPS)
-def windows(request: pytest.FixtureRequest, chromium: Browser, demo: RunningServer) -> Iterator[tuple[Scene, Scene]]:
-    """Ada's and Bob's windows on the demo, with each engine. The tests of a module share them."""
+def windows(
+    request: pytest.FixtureRequest, chromium: Browser, demo: DemoServer
+) -> Iterator[tuple[SiteWindow, SiteWindow]]:
+    """Ada's and Bob's windows on a copy of the site, with each engine. The tests of a module share them."""
+    address = f"{demo.url}/demo/?project={demo.new_site()}&engine={request.param}"
     with window_opener(chromium) as open_one:
-        names = ("Ada", "Bob")
-        ada, bob = (Scene(open_one(f"{demo.url}/demo/?engine={request.param}&user={name}")) for name in names)
+        ada, bob = (SiteWindow(open_one(f"{address}&user={name}")) for name in ("Ada", "Bob"))
         assert ada.find("status").get_attribute("data-engine") == request.param
         yield ada, bob
 
 
 @pytest.fixture(scope="session")
-def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
-    """The scene editor with its data, as `make demo` starts it."""
-    with RunningServer(tmp_path_factory.mktemp("demo") / "data", command="demo") as server:
+def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DemoServer]:
+    """The site editor with its data, as `make demo` starts it."""
+    with DemoServer(tmp_path_factory.mktemp("demo") / "data") as server:
         yield server

@@ -19,7 +19,7 @@ NEEDED = (
     "sharelite/static/console/index.html",
     "sharelite/static/demo/index.html",
     "sharelite/static/docs/zh/index.html",
-    "sharelite/static/demo-operations.json.gz",
+    "sharelite/static/demo-data/projects.json",
     "sharelite/cli/__init__.py",
 )
 

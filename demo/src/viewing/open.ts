@@ -5,7 +5,7 @@ import { clientOptions } from '../signIn';
 import { ViewStore, type UntypedStore } from './viewStore';
 
 /** What the page shows immediately. Everything else is loaded on demand. */
-const PRELOADED_PATHS = ['scene', 'layer', 'route', 'area'];
+const PRELOADED_PATHS = ['site', 'layer', 'storey', 'element', 'annotation', 'clip', 'drawing', 'route', 'shot'];
 const POLL_SECONDS = 10;
 
 export async function openView(project: string): Promise<Opened> {

@@ -1,0 +1,122 @@
+"""Derives the ground from the lidar: a block of terrain, with the colours of the scan as its texture."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import laspy
+import numpy as np
+import trimesh
+from numpy.typing import NDArray
+from PIL import Image
+from trimesh.visual import TextureVisuals
+from trimesh.visual.material import PBRMaterial
+
+from demo.data.shapes import Shapes
+
+Floats = NDArray[np.float64]
+
+#: The origin of the site in the coordinates of the scan.
+ORIGIN = (-346.0, -866.0, 2.4)
+#: The corners of the block, and the sizes of its cells and of the texture's pixels, in metres.
+WEST = -76
+SOUTH = -52
+EAST = 280
+NORTH = 116
+CELL = 4
+PIXEL = 0.5
+#: The ground of the site is at 0, and the river is this far below.
+WATER = -4.8
+BOTTOM = -14.0
+
+
+class Ground:
+    def __init__(self, scan: Path) -> None:
+        cloud = laspy.read(scan)
+        points = np.column_stack([cloud.x, cloud.y, cloud.z]) - ORIGIN
+        colors = np.column_stack([cloud.red, cloud.green, cloud.blue]) / 257
+        lowest = np.full(_shape(CELL), np.inf)
+        np.minimum.at(lowest, _cells(points, CELL), points[:, 2])
+        self._heights = _without_objects(
+            _filled(np.nan_to_num(lowest, posinf=0)[..., None], np.isfinite(lowest))[..., 0]
+        )
+        self._colors = _mean_colors(points, colors)
+
+    def height(self, x: float, y: float) -> float:
+        """The height of the nearest corner of a cell."""
+        return round(float(self._heights[_cells(np.array([[x, y]]), CELL)][0]), 2)
+
+    def texture(self) -> Image.Image:
+        image = Image.fromarray(self._colors[::-1].astype(np.uint8))
+        image.format = "JPEG"  # trimesh would otherwise store it as PNG
+        return image
+
+    def shapes(self) -> Shapes:
+        rows, columns = self._heights.shape
+        x, y = np.meshgrid(np.linspace(WEST, EAST, columns), np.linspace(SOUTH, NORTH, rows))
+        vertices = np.column_stack([x.ravel(), y.ravel(), self._heights.ravel()])
+        index = np.arange(rows * columns).reshape(rows, columns)
+        cells = np.stack([index[:-1, :-1], index[:-1, 1:], index[1:, 1:], index[1:, :-1]], -1).reshape(-1, 4)
+        surface = trimesh.Trimesh(vertices, _triangles(cells), process=False)
+        uv = (vertices[:, :2] - (WEST, SOUTH)) / (EAST - WEST, NORTH - SOUTH)
+        material = PBRMaterial(baseColorTexture=self.texture(), metallicFactor=0, roughnessFactor=1)
+        surface.visual = TextureVisuals(uv=uv, material=material)
+        shapes = Shapes()
+        shapes.add_textured(surface)
+        border = np.concatenate([index[0, :-1], index[:-1, -1], index[-1, :0:-1], index[:0:-1, 0]])
+        shapes.add("#4a3b30", _sides(vertices[border]))
+        size = (EAST - WEST - 0.2, NORTH - SOUTH - 0.2, WATER - BOTTOM)
+        shapes.box("#2f6f82", ((WEST + EAST) / 2, (SOUTH + NORTH) / 2, BOTTOM), size)
+        return shapes
+
+
+def _shape(step: float) -> tuple[int, int]:
+    return round((NORTH - SOUTH) / step) + 1, round((EAST - WEST) / step) + 1
+
+
+def _cells(points: Floats, step: float) -> tuple[NDArray[np.intp], NDArray[np.intp]]:
+    rows, columns = _shape(step)
+    cells = np.rint((points[:, :2] - (WEST, SOUTH)) / step).astype(np.intp)
+    return cells[:, 1].clip(0, rows - 1), cells[:, 0].clip(0, columns - 1)
+
+
+def _mean_colors(points: Floats, colors: Floats) -> Floats:
+    sums = np.zeros((*_shape(PIXEL), 3))
+    counts = np.zeros(_shape(PIXEL))
+    np.add.at(sums, _cells(points, PIXEL), colors)
+    np.add.at(counts, _cells(points, PIXEL), 1)
+    return _filled(sums / counts.clip(1)[..., None], counts > 0)
+
+
+def _filled(grid: Floats, known: NDArray[np.bool_]) -> Floats:
+    """Fill the gaps of a grid (rows, columns, channels) from a copy with half its resolution, recursively."""
+    if known.all():
+        return grid
+    half = (grid.shape[1] + 1) // 2, (grid.shape[0] + 1) // 2
+    weights = _resized(known[..., None].astype(float), half)
+    coarse = _filled(_resized(grid * known[..., None], half) / weights.clip(1e-9), weights[..., 0] > 0)
+    return np.where(known[..., None], grid, _resized(coarse, (grid.shape[1], grid.shape[0])))
+
+
+def _resized(grid: Floats, size: tuple[int, int]) -> Floats:
+    channels = [Image.fromarray(each.astype(np.float32)) for each in np.moveaxis(grid, -1, 0)]
+    return np.stack([np.asarray(each.resize(size, Image.Resampling.BILINEAR), float) for each in channels], -1)
+
+
+def _without_objects(heights: Floats) -> Floats:
+    """A morphological opening removes trees and the bridge, which are narrower than its window (Zhang et al. 2003)."""
+    for reduce in (np.min, np.max):
+        windows = np.lib.stride_tricks.sliding_window_view(np.pad(heights, 1, "edge"), (3, 3))
+        heights = reduce(windows, axis=(2, 3))
+    return heights
+
+
+def _sides(border: Floats) -> trimesh.Trimesh:
+    top = np.arange(len(border))
+    bottom = top + len(border)
+    quads = np.column_stack([top, bottom, np.roll(bottom, -1), np.roll(top, -1)])
+    return trimesh.Trimesh(np.vstack([border, border * (1, 1, 0) + (0, 0, BOTTOM)]), _triangles(quads), process=False)
+
+
+def _triangles(quads: NDArray[np.intp]) -> NDArray[np.intp]:
+    return np.vstack([quads[:, [0, 1, 2]], quads[:, [0, 2, 3]]])
