@@ -254,6 +254,18 @@ def test_the_command_line_covers_named_versions_diffs_forks_and_restores(
     cli("history", "remove-name", plan.id, "better")
 
 
+def test_a_listed_commit_has_a_summary_of_bounded_size(plan: HttpProject) -> None:  # H3
+    plan.follow(_notes())
+    plan.do(*(["i", "note", [f"n{number:03}"], {"text": "short"}] for number in range(300)))
+    plan.do(["u", "note", ["n000"], {"text": "long" * 100}], ["d", "note", ["n001"]])
+    changed, added = (commit["groups"] for commit in plan.get("history", limit=2)["commits"])
+    assert added == [{"count": 300, "properties": [], "first": ["i", "note", ["n000"], {"text": "short"}]}]
+    assert changed == [
+        {"count": 1, "properties": [], "first": ["d", "note", ["n001"], None, {"text": "short"}]},
+        {"count": 1, "properties": ["text"], "first": ["u", "note", ["n000"], {}, {}]},
+    ]
+
+
 def test_history_is_listed_newest_first(plan: HttpProject) -> None:  # H3
     plan.do(["i", "note", ["a"], {}], ["i", "note", ["b"], {}], tag="two notes")
     plan.rollback(1)

@@ -42,17 +42,35 @@ export interface PageOptions {
   limit?: number;
 }
 
-/**
- * A row that differs between two versions. Values are as stored: NULL and missing properties stand for the contract's
- * defaults.
- */
-export interface RowDifference {
+/** A changed row. Values are as stored: NULL and missing properties stand for the contract's defaults. */
+export interface RowChange {
   table: string;
   key: Value[];
   change: 'inserted' | 'updated' | 'deleted';
   /** The properties that differ; all properties if the row was inserted or deleted. */
   old: Record<string, Value>;
   new: Record<string, Value>;
+}
+
+/** The rows of one table that a commit inserted, updated or deleted. */
+export interface ChangeGroup {
+  count: number;
+  /** The first 20 properties that were updated. */
+  properties: string[];
+  /** The first of the rows, without the properties whose values are longer than 200 bytes. */
+  first: RowChange;
+}
+
+/** A commit with a summary that stays small however much it changed. */
+export interface CommitInfo extends Commit {
+  /** The number of changed rows by table. */
+  rows: Record<string, number>;
+  /** The first 20, ordered by table. */
+  groups: ChangeGroup[];
+}
+
+/** A row that differs between two versions. */
+export interface RowDifference extends RowChange {
   /** The last commit that changed the row, and the last commit that wrote each of these properties. */
   last: Commit;
   by: Record<string, Commit>;
@@ -114,8 +132,8 @@ export interface MergeResult extends Omit<RollbackResult, 'restored' | 'skipped'
  * Versions never change: a rollback is a new commit, which all open stores receive like any other.
  */
 export interface History {
-  /** Commits, newest first, with the number of changed rows by table. */
-  commits(options?: PageOptions): Promise<Page<Commit & { rows: Record<string, number> }>>;
+  /** Commits, newest first, with a summary of their changes. */
+  commits(options?: PageOptions): Promise<Page<CommitInfo>>;
   /** All named versions, ordered by version. */
   namedVersions(): Promise<NamedVersion[]>;
   /** Names a version; by default, the current one. */

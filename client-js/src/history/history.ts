@@ -9,6 +9,7 @@ import { projectsOn } from '../projects/projects.js';
 import { Http, once, withQuery } from '../sync/http.js';
 import { createPlatform, type Platform } from '../sync/platform.js';
 import type {
+  ChangeGroup,
   History,
   HistoryOptions,
   MergeResult,
@@ -18,6 +19,7 @@ import type {
   PageOptions,
   RollbackOptions,
   RollbackResult,
+  RowChange,
   RowDifference,
   RowCommit,
   NamedVersion,
@@ -44,14 +46,15 @@ class ServerHistory implements History {
   }
 
   async commits({ from, limit = 50 }: PageOptions = {}): ReturnType<History['commits']> {
-    const page = await this.get<{ commits: (WireCommit & { rows: Record<string, number> })[]; next: number | null }>(
-      'history',
-      { before: from, limit },
-    );
-    return pageOf(
-      page.commits.map(({ rows, ...commit }) => ({ ...commitOf(commit), rows })),
-      page.next,
-    );
+    type WireGroup = Omit<ChangeGroup, 'first'> & { first: WireChange };
+    type WireInfo = WireCommit & { rows: Record<string, number>; groups: WireGroup[] };
+    const page = await this.get<{ commits: WireInfo[]; next: number | null }>('history', { before: from, limit });
+    const commits = page.commits.map(({ rows, groups, ...commit }) => ({
+      ...commitOf(commit),
+      rows,
+      groups: groups.map((group) => ({ ...group, first: changeOf(decodeChange(group.first)) })),
+    }));
+    return pageOf(commits, page.next);
   }
 
   async namedVersions(): Promise<NamedVersion[]> {
@@ -166,10 +169,7 @@ function pageOf<T>(items: T[], next: number | null): Page<T> {
 
 const KINDS = { i: 'inserted', u: 'updated', d: 'deleted' } as const;
 
-function changeOf([op, table, key, next, old]: Change): Pick<
-  RowDifference,
-  'table' | 'key' | 'change' | 'old' | 'new'
-> {
+function changeOf([op, table, key, next, old]: Change): RowChange {
   return { table, key: key.map(plainValue), change: KINDS[op], old: plainRow(old), new: plainRow(next) };
 }
 

@@ -30,6 +30,13 @@ it('names a version, compares with it, rolls back to it in an open store, and fo
     [3, 'edit', 'second', { note: 1 }],
     [2, 'edit', 'first', { note: 1 }],
   ]);
+  expect(items[0]!.groups).toEqual([
+    {
+      count: 1,
+      properties: ['a'],
+      first: { table: 'note', key: ['x'], change: 'updated', old: { a: 1 }, new: { a: 2 } },
+    },
+  ]);
   expect((await history.commits({ from: next! })).items.map(({ kind }) => kind)).toEqual(['schema']);
   expect((await history.diff(named.version)).items).toMatchObject([
     {

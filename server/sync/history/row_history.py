@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
@@ -21,6 +21,10 @@ PAGE = 200
 PAGE_BYTES = 4 << 20
 #: Time limit for one page. The client requests the next page to continue.
 PAGE_SECONDS = 0.5
+#: What a list of commits tells about each: groups of changes, properties of a group, and bytes of a value as JSON.
+MAX_GROUPS = 20
+MAX_PROPERTIES = 20
+MAX_VALUE_BYTES = 200
 
 
 class CommitSummary(Struct, frozen=True, omit_defaults=True):
@@ -37,9 +41,18 @@ class CommitSummary(Struct, frozen=True, omit_defaults=True):
 
 
 class _CommitWithChanges(CommitSummary, frozen=True):
-    """A commit whose changes are decoded only as far as needed to count rows."""
+    """A commit whose changes are decoded only as far as needed to summarize them."""
 
     changes: list[tuple[Any, ...]] = []
+
+
+class ChangeGroup(Struct, frozen=True):
+    """The rows of one table that a commit inserted, updated or deleted. `properties`: the first that were updated.
+    `first`: the first of these changes, without long values."""
+
+    count: int
+    properties: list[str]
+    first: list[Any]
 
 
 class Page(Struct, frozen=True):
@@ -72,14 +85,33 @@ def find_merges(after: int, end: int, log: apsw.Connection) -> dict[int, MergeSo
 
 
 def commit_page(log: apsw.Connection, before: int, limit: int) -> Page:
-    """Return up to `limit` commits before a version, with the number of changed rows per table."""
+    """Return up to `limit` commits before a version, with the number of changed rows per table and a summary."""
 
     def describe(each: EncodedCommit) -> dict[str, Any]:
         commit = _decode_with_changes(each.json)
         rows = Counter(table for table, _ in {(change[1], repr(change[2])) for change in commit.changes})
-        return {**msgspec.to_builtins(_decode_summary(each.json)), "rows": dict(sorted(rows.items()))}
+        head = msgspec.to_builtins(_decode_summary(each.json))
+        return {**head, "rows": dict(sorted(rows.items())), "groups": _change_groups(commit.changes)}
 
     return _scan_backwards(log, before, limit, describe)
+
+
+def _change_groups(changes: Iterable[tuple[Any, ...]]) -> list[ChangeGroup]:
+    """Group encoded changes by table and operation. A table comes before its nested lists."""
+    grouped: defaultdict[tuple[str, str], list[tuple[Any, ...]]] = defaultdict(list)
+    for change in changes:
+        grouped[change[1], change[0]].append(change)
+    groups = []
+    for (_, op), group in sorted(grouped.items())[:MAX_GROUPS]:
+        updated = dict.fromkeys(column for change in group for column in change[3]) if op == "u" else {}
+        groups.append(ChangeGroup(len(group), list(updated)[:MAX_PROPERTIES], _without_long_values(group[0])))
+    return groups
+
+
+def _without_long_values(change: tuple[Any, ...]) -> list[Any]:
+    op, table, key, *rows = change
+    long = {name for row in rows if row for name, value in row.items() if len(encode_json(value)) > MAX_VALUE_BYTES}
+    return [op, table, key, *(row and {name: row[name] for name in row if name not in long} for row in rows)]
 
 
 def row_commits(
