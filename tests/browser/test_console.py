@@ -85,9 +85,9 @@ def test_the_console_names_restores_and_forks_a_version(server: RunningServer, o
     assert downloading.value.suggested_filename == "Quay-2.db"
 
     button(page, "Roll back").click()
-    expect(page.locator("dialog")).to_contain_text("note: 1 deleted")
+    expect(page.locator("dialog")).to_contain_text("Note: 1 deleted")
     submit(page)
-    expect(commits.first).to_contain_text("restored version 2")
+    expect(commits.first).to_contain_text("Restored version 2")
 
     commits.nth(1).click()
     expect(page.get_by_role("heading", name="Version 3")).to_be_visible()
@@ -106,12 +106,12 @@ def test_the_console_merges_a_fork(server: RunningServer, open_window: Open) -> 
     button(page, "Merge").click()
     dialog = page.locator("dialog")
     dialog.get_by_label("From").select_option("Harbour B")
-    expect(dialog.get_by_role("status")).to_have_text("note: 1 inserted")
+    expect(dialog.get_by_role("status")).to_have_text("Note: 1 inserted")
     expect(dialog.locator("li")).to_have_text(["note a: text is 'two' in this project and 'three' in the other"])
     dialog.get_by_label("Properties that both changed").select_option("Take the values of the other project")
-    expect(dialog.get_by_role("status")).to_have_text("note: 1 inserted, 1 updated")
+    expect(dialog.get_by_role("status")).to_have_text("Note: 1 inserted, 1 updated")
     submit(page)
-    expect(page.locator(".commits li").first).to_contain_text("merged Harbour B, version 3")
+    expect(page.locator(".commits li").first).to_contain_text("Merged Harbour B, version 3")
     follow(page, "Data")
     expect(column(page, "text")).to_have_text(["three", "new"])
 
@@ -236,9 +236,9 @@ def test_a_merge_has_the_source_whose_preview_is_shown(server: RunningServer, op
     held.wait()
     expect(page.locator("dialog .primary")).to_be_disabled()
     source.select_option("F")
-    expect(preview).to_have_text("note: 1 inserted")
+    expect(preview).to_have_text("Note: 1 inserted")
     held.release()
-    assert preview.inner_text() == "note: 1 inserted"
+    assert preview.inner_text() == "Note: 1 inserted"
     submit(page)
     expect(page.locator("ins")).to_have_text(["three"])
 
@@ -274,7 +274,7 @@ def test_a_new_project_gets_its_tables_from_sql(server: RunningServer, open_wind
     expect(page.locator(".result td")).to_have_text(["a;b", "1", "it's", "2"])
     button(page, "Bar chart").click()
     expect(page.locator(".chart title")).to_have_text(["a;b · id: 1", "it's · id: 2"])
-    follow(page, "item")
+    follow(page, "Item")
     edit(page, "item/2/name", "second")
     button(page, "Add row").click()
     submit(page)
@@ -282,7 +282,7 @@ def test_a_new_project_gets_its_tables_from_sql(server: RunningServer, open_wind
 
     statements = ["ALTER TABLE item DROP COLUMN name", "ALTER TABLE item ADD COLUMN price REAL"]
     assert server.request("POST", "/v1/projects/name:Shop/sql", {"statements": statements})[0] == 200
-    expect(page.locator(".grid th")).to_have_text(["id integer", "price number"])
+    expect(page.locator(".grid th")).to_have_text(["Id integer", "Price number"])
     expect(page.get_by_role("alert")).to_have_count(0)
 
 

@@ -124,7 +124,7 @@ def library(server: ServerThread, open_window: Open) -> Project:
 
 def test_rows_are_sorted_filtered_searched_and_linked(library: Project) -> None:  # N1
     page = library.open("rita")
-    button(page, "stock integer").click()
+    button(page, "Stock integer").click()
     expect(column(page, "stock")).to_have_text(["1", "7", "12"])
     add_filter(page, "stock", "<", "10")
     page.reload()
@@ -135,7 +135,7 @@ def test_rows_are_sorted_filtered_searched_and_linked(library: Project) -> None:
     button(page, "2 rows").click()
     expect(column(page, "heading")).to_have_text(["One", "Two"])
 
-    follow(page, "ja →")
+    follow(cell(page, "book/a/author"), "Jane Austen →")
     expect(column(page, "name")).to_have_text(["Jane Austen"])
     button(page, "Remove filter").click()
     page.get_by_label("Search author").fill("迅")
@@ -164,7 +164,7 @@ def test_a_cell_is_edited_validated_and_undone_with_the_keyboard(library: Projec
         page.keyboard.press(key)
         expect(cell(page, "book/a/stock")).to_have_text(shown)
 
-    follow(page, "author")
+    follow(page, "Author")
     editable_cell(page, "author/ja/alive").press("Space")
     library.wait_for(7)
     assert library.sql("SELECT id FROM author WHERE alive") == [["ja"]]
@@ -246,7 +246,7 @@ def test_changes_of_other_users_appear(library: Project) -> None:  # N3
     with library.server.open(library.id, "ed"):
         expect(page.locator(".avatars").get_by_title("ed")).to_be_visible()
     library.sql("UPDATE book SET stock = 5 WHERE id = 'c'")
-    expect(page.locator("article").first.locator("td")).to_have_text(["stock", "12", "5"])
+    expect(page.locator("article").first.locator("td")).to_have_text(["Stock", "12", "5"])
 
 
 def test_versions_are_compared_and_rows_restored(library: Project) -> None:  # N5
@@ -256,14 +256,14 @@ def test_versions_are_compared_and_rows_restored(library: Project) -> None:  # N
     follow(page, "History")
     page.get_by_label("Changes since version").fill("2")
     button(page, "Compare").click()
-    expect(page.get_by_label("book / b").locator("td")).to_have_text(["stock", "1", "4", "olga · v3"])
+    expect(page.get_by_label("book / b").locator("td")).to_have_text(["Stock", "1", "4", "olga · v3"])
     button(page.get_by_label("book / a"), "Restore row to v2").click()
     library.wait_for(5)
     assert library.sql('SELECT _id, heading FROM "book.parts" ORDER BY _order') == [["y", "One"], ["x", "Two"]]
 
     follow(page, "Browse")
     expect(page.get_by_text("You are viewing version 4")).to_be_visible()
-    follow(page, "book")
+    follow(page, "Book")
     expect(column(page, "title")).to_have_text(["呐喊", "Persuasion"])
     expect(page.locator("[aria-readonly=false]")).to_have_count(0)
     button(page, "Back to the current version").click()
@@ -302,7 +302,7 @@ def test_each_role_is_offered_what_it_may_do(
 def test_a_partial_editor_edits_only_granted_properties_and_own_rows(library: Project) -> None:  # N4
     page = library.open("pat")
     edit(page, "book/a/stock", "6")
-    follow(page, "review")
+    follow(page, "Review")
     expect(cell(page, "review/r/text")).to_have_attribute("aria-readonly", "true")
     button(page, "Add row").click()
     page.get_by_label("id", exact=True).fill("s")
@@ -341,7 +341,7 @@ def test_a_key_is_changed_with_its_lists_and_references(library: Project) -> Non
     edit(page, "book/a/id", "z")
     expect(column(page, "id")).to_have_text(["b", "c", "z"])
     expect(cell(page, "book/b/id")).to_be_focused()
-    follow(page, "author")
+    follow(page, "Author")
     edit(page, "author/ja/id", "austen")
     library.wait_for(4)
     assert library.sql("SELECT id FROM book WHERE author = 'austen' ORDER BY id") == [["c"], ["z"]]
@@ -369,7 +369,7 @@ def test_binary_values_are_uploaded_and_downloaded(server: ServerThread, open_wi
 
     def upload(within: Locator) -> None:
         with page.expect_file_chooser() as choosing:
-            button(within, "Upload cover").click()
+            button(within, "Upload Cover").click()
         choosing.value.set_files({"name": "cover.png", "mimeType": "image/png", "buffer": picture})
 
     expect(cell(page, "book/a/cover")).to_have_text("98 KB")
@@ -412,17 +412,113 @@ def test_history_from_before_a_rename_is_browsed_and_restored(server: ServerThre
     button(page.get_by_label("novel / a"), "Restore row to v2").click()
     project.wait_for(5)
     assert project.sql('SELECT title, heading FROM book, "book.parts"') == [["Emma", "One"]]
-    follow(page, "Browse", "novel")
+    follow(page, "Browse", "Novel")
     expect(column(page, "name")).to_have_text(["Emma II"])
     button(page, "Back to the current version").click()
     expect(column(page, "title")).to_have_text(["Emma"])
+
+
+def titled(title: str, chinese: str, **schema: Any) -> dict[str, Any]:
+    return {**schema, "title": title, "x-i18n": {"zh": {"title": chinese}}}
+
+
+@pytest.fixture
+def shelf(server: ServerThread, open_window: Open) -> Project:
+    """Sixty books by three authors at version 2, with a contract that has titles."""
+    states = [titled("On loan", "借出", const="out"), titled("In stock", "在库", const="in")]
+    width = titled("Width", "宽度", type="number", default=14, **{"x-unit": "cm"})
+    books = table(
+        "id",
+        id=TEXT,
+        title=TEXT,
+        author=AUTHOR,
+        state=titled("Status", "状态", type="string", oneOf=states, default="in"),
+        cover=titled("Cover", "封面", type="object", properties={"width": width}),
+        note={**TEXT, "x-sql": {"sharedText": "plain"}},
+        parts=table(heading=TEXT),
+    )
+    books["items"] = titled("Book", "图书", **books["items"])
+    tables = {"book": titled("Books", "藏书", **books), "author": table("id", id=TEXT, name=TEXT)}
+    project = Project(server, open_window, server.project(contract={"type": "object", "properties": tables}))
+    project.sql(
+        "INSERT INTO author VALUES ('0', 'Jane Austen'), ('1', '鲁迅'), ('2', NULL)",
+        "WITH RECURSIVE n(i) AS (SELECT 12 UNION ALL SELECT i + 1 FROM n LIMIT 60) "
+        "INSERT INTO book(id, title, author) SELECT 'b' || i, 'Volume ' || i, '' || (i % 3) FROM n",
+        """INSERT INTO "book.parts" VALUES ('b14', 'x', 'a0', 'One')""",
+    )
+    return project
+
+
+def test_tables_show_titles_choices_and_the_names_of_referenced_rows(shelf: Project) -> None:  # N15
+    page = shelf.open()
+    expect(column(page, "author").nth(1)).to_have_text("鲁迅 →")
+    expect(cell(page, "book/b14/author")).to_have_text("2 →")
+    expect(page.get_by_role("columnheader", name="Cover › Width cm")).to_have_attribute("title", "cover.width")
+    with page.expect_request(lambda request: "AS wanted" in (request.post_data or "")) as asked:
+        shelf.sql("UPDATE author SET name = 'Tagore' WHERE id = '2'")
+    assert [sorted(each["params"]) for each in (asked.value.post_data_json or {})["statements"]] == [["0", "1", "2"]]
+    expect(cell(page, "book/b14/author")).to_have_text("Tagore →")
+
+    editable_cell(page, "book/b13/state").press("Enter")
+    page.locator(".cell-editor select").select_option(label="On loan")
+    page.keyboard.press("Enter")
+    shelf.wait_for(4)
+    button(page, "Filter").click()
+    page.get_by_label("Property").select_option(label="Status")
+    page.get_by_label("Value").select_option(label="On loan")
+    submit(page)
+    button(page, "中文").click()
+    expect(column(page, "state")).to_have_text(["借出"])
+    expect(page.locator(".tables a").first).to_have_text("藏书")
+
+
+def test_the_history_says_what_each_commit_changed(shelf: Project) -> None:  # N16
+    shelf.sql("""UPDATE book SET "cover.width" = 20 WHERE id = 'b12'""")
+    shelf.sql("UPDATE book SET author = '1' WHERE id = 'b12'")
+    shelf.sql("UPDATE book SET state = 'out' WHERE id < 'b15'")
+    shelf.sql("DELETE FROM book WHERE id = 'b14'")
+    shelf.sql("UPDATE book SET note = 'Signed' WHERE id = 'b13'")
+    page = shelf.open("rita")
+    follow(page, "History")
+    expect(page.locator(".summary > span")).to_have_text(
+        [
+            "Book Volume 13: Note NULL → Signed",
+            "Deleted Book Volume 14",
+            "3 × Book: Status",
+            "Book Volume 12: Author Jane Austen → 鲁迅",
+            "Book Volume 12: Cover › Width 14 → 20 cm",
+            "Added 3 × Author",
+            "Added 60 × Book",
+            "Created the project",
+        ]
+    )
+
+
+def test_the_sql_editor_completes_names(shelf: Project) -> None:  # N6
+    page = shelf.open("rita")
+    follow(page, "SQL")
+    editor = page.get_by_role("textbox", name="SQL")
+    editor.fill("")
+    for typed, option in (
+        ("SELECT cover.wi", "cover.width"),
+        (" FROM book_f", "book_full"),
+        (" b WHERE b.stat", "state"),
+    ):
+        page.keyboard.type(typed)
+        page.get_by_role("option", name=option).first.click()
+    page.keyboard.type(" = 'in' LIMIT 1")
+    page.keyboard.press("Control+Enter")
+    expect(editor).to_have_text("""SELECT "cover.width" FROM book_full b WHERE b."state" = 'in' LIMIT 1""")
+    expect(page.locator(".result td")).to_have_text(["14"])
+    page.keyboard.press("Tab")
+    expect(button(page, "Run")).to_be_focused()
 
 
 PAGES = {
     "data?table=book": "[data-path]",
     "history": "ins",
     "contract": ".diagram .card:has-text('→ author')",
-    "sql": "textarea",
+    "sql": ".cm-content",
     "feed": "article",
     "settings": "dl",
 }
@@ -497,7 +593,7 @@ def test_a_million_rows_are_browsed_and_edited_without_loading_them(
     expect(page.locator(".count")).to_have_text("1,000,000 rows")
     button(page, "Last page").click()
     expect(column(page, "id").last).to_have_text("1000000")
-    button(page, "stock integer").click()
+    button(page, "Stock integer").click()
     expect(column(page, "id").first).to_have_text("1000")
     add_filter(page, "stock", "=", "321")
     expect(page.locator(".count")).to_have_text("1,000 rows")

@@ -9,9 +9,9 @@ def button(within: Page | Locator, name: str) -> Locator:
     return within.get_by_role("button", name=name, exact=True)
 
 
-def follow(page: Page, *links: str) -> None:
+def follow(within: Page | Locator, *links: str) -> None:
     for name in links:
-        page.get_by_role("link", name=name, exact=True).click()
+        within.get_by_role("link", name=name, exact=True).click()
 
 
 def submit(page: Page) -> None:
@@ -47,7 +47,7 @@ def edit(page: Page, path: str, text: str) -> None:
 
 def add_filter(page: Page, name: str, operator: str, value: str) -> None:
     button(page, "Filter").click()
-    page.get_by_label("Property").select_option(label=name)
+    page.get_by_label("Property").select_option(name)
     page.get_by_label("Condition").select_option(operator)
     page.get_by_label("Value").fill(value)
     submit(page)
@@ -55,5 +55,5 @@ def add_filter(page: Page, name: str, operator: str, value: str) -> None:
 
 def run_sql(page: Page, script: str) -> None:
     follow(page, "SQL")
-    page.get_by_label("SQL").fill(script)
+    page.get_by_role("textbox", name="SQL").fill(script)
     page.keyboard.press("Control+Enter")

@@ -2,8 +2,8 @@ import { useState } from 'react';
 import type { Tree } from 'sharelite';
 import type { Leaf, Table } from 'sharelite/tables';
 import { t } from '../app/text';
-import { ValueText } from '../data/Cell';
-import { useReference } from '../data/Input';
+import { columnField, columnTitle } from '../data/titles';
+import { referenceOf, ValueText } from '../data/Value';
 import { inDisplayOrder, typeName } from '../data/values';
 import { useProject } from '../project/context';
 import { Switcher } from '../ui/controls';
@@ -65,8 +65,9 @@ export function ContractPage() {
 }
 
 function Property({ table, leaf }: { table: Table; leaf: Leaf }) {
-  const reference = useReference(table, leaf);
-  const isSearched = useProject().schema.info.get(table.name)!.fulltext.includes(leaf.column);
+  const { schema } = useProject();
+  const reference = referenceOf(schema, table, leaf.column);
+  const isSearched = schema.info.get(table.name)!.fulltext.includes(leaf.column);
   const roles = [
     table.key.includes(leaf.column) && t('key'),
     leaf.required && t('required'),
@@ -78,7 +79,11 @@ function Property({ table, leaf }: { table: Table; leaf: Leaf }) {
     <tr>
       <td>
         <code>{leaf.column}</code>
-        <small className="soft">{leaf.schema.description as string | undefined}</small>
+        <small className="soft">
+          {[columnTitle(schema, table, leaf.column), columnField(schema, table, leaf.column)?.description]
+            .filter(Boolean)
+            .join(' · ')}
+        </small>
       </td>
       <td className="soft">{typeName(leaf)}</td>
       <td>{leaf.default !== undefined && <ValueText value={leaf.default} leaf={leaf} />}</td>

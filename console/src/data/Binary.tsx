@@ -7,6 +7,7 @@ import { useProject } from '../project/context';
 import { IconButton } from '../ui/Icon';
 import { attempt } from '../ui/messages';
 import { fromTable, whereKey } from './rows';
+import { columnTitle } from './titles';
 
 /** The limit of a mutation is 32 MiB, and bytes are sent as base64. */
 const MAX_UPLOAD = 20 * 1024 * 1024;
@@ -34,7 +35,8 @@ interface Props {
 
 /** The size of a binary value, with buttons to download and replace it. */
 export function Binary({ table, leaf, size, stored, onUpload, tabIndex }: Props) {
-  const { project } = useProject();
+  const { project, schema } = useProject();
+  const name = columnTitle(schema, table, leaf.column);
   const picker = useRef<HTMLInputElement>(null);
   const download = async ({ key, at }: NonNullable<Props['stored']>) => {
     const bytes = await readValue(
@@ -70,7 +72,7 @@ export function Binary({ table, leaf, size, stored, onUpload, tabIndex }: Props)
         <IconButton
           icon="download"
           tabIndex={tabIndex}
-          label={t('Download {name}', { name: leaf.column })}
+          label={t('Download {name}', { name })}
           onClick={() => attempt(() => download(stored))}
         />
       )}
@@ -78,7 +80,7 @@ export function Binary({ table, leaf, size, stored, onUpload, tabIndex }: Props)
         <IconButton
           icon="upload"
           tabIndex={tabIndex}
-          label={t('Upload {name}', { name: leaf.column })}
+          label={t('Upload {name}', { name })}
           onClick={() => picker.current!.click()}
         />
       )}

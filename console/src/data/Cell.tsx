@@ -4,13 +4,14 @@ import type { ErrorLike } from 'sharelite/zh';
 import type { Leaf, OnDemandStore, Table } from 'sharelite/tables';
 import { fieldError, t } from '../app/text';
 import { useProject } from '../project/context';
-import { Icon } from '../ui/Icon';
 import { attempt, notify, notifyError } from '../ui/messages';
 import { Binary, isBinary, sizeOf } from './Binary';
 import { changeKey, setProperty } from './editing';
-import { Input, useReference } from './Input';
+import { Input } from './Input';
 import { equalTo, rowsHref, type Row } from './rows';
-import { fromText, isAsset, isBoolean, propertyPath, toText } from './values';
+import { columnField, columnTitle } from './titles';
+import { PropertyValue, referencedRow } from './Value';
+import { fromText, isBoolean, propertyPath, toText } from './values';
 
 interface Props {
   table: Table;
@@ -23,7 +24,8 @@ interface Props {
 
 export function Cell({ table, leaf, row, value, onDemand, at }: Props) {
   const { project, schema, isEditor } = useProject();
-  const reference = useReference(table, leaf);
+  const title = columnTitle(schema, table, leaf.column);
+  const choices = columnField(schema, table, leaf.column)?.choices;
   const cell = useRef<HTMLTableCellElement>(null);
   const [edit, setEdit] = useState<{ before: string; text: string; error?: string }>();
   /** While it is set, moving the focus must not save the input. */
@@ -52,7 +54,7 @@ export function Cell({ table, leaf, row, value, onDemand, at }: Props) {
     if (isClosing.current) return;
     isClosing.current = true;
     try {
-      if (edit!.text !== edit!.before) await write(fromText(edit!.text, leaf));
+      if (edit!.text !== edit!.before) await write(fromText(edit!.text, leaf, choices));
       close();
     } catch (error) {
       const { code, message, errors } = error as ErrorLike;
@@ -77,7 +79,10 @@ export function Cell({ table, leaf, row, value, onDemand, at }: Props) {
     event.preventDefault();
   };
 
-  const target = reference?.columns.map((column) => (column === leaf.column ? value : row.cells.get(column)));
+  const target = referencedRow(schema, table, leaf.column, (column) =>
+    column === leaf.column ? value : row.cells.get(column),
+  );
+  const shown = <PropertyValue table={table} leaf={leaf} value={value} target={target} at={at} />;
   return (
     <td
       ref={cell}
@@ -100,23 +105,23 @@ export function Cell({ table, leaf, row, value, onDemand, at }: Props) {
         <input
           type="checkbox"
           tabIndex={-1}
-          aria-label={leaf.column}
+          aria-label={title}
           checked={value === true}
           ref={(box) => {
             if (box) box.indeterminate = leaf.nullable && typeof value !== 'boolean';
           }}
           onChange={() => attempt(() => write(value !== true))}
         />
-      ) : reference && target?.every((part) => part !== null && part !== undefined) ? (
+      ) : target ? (
         <a
           className="chip"
           tabIndex={-1}
-          href={rowsHref(project.id, reference.table, equalTo(reference.target, target), at)}
+          href={rowsHref(project.id, target.table.name, equalTo(target.columns, target.values), at)}
         >
-          {toText(value)} →
+          {shown} →
         </a>
       ) : (
-        <ValueText value={value} leaf={leaf} />
+        shown
       )}
       {edit && (
         <div className="cell-editor">
@@ -125,7 +130,7 @@ export function Cell({ table, leaf, row, value, onDemand, at }: Props) {
             leaf={leaf}
             text={edit.text}
             error={edit.error}
-            aria-label={leaf.column}
+            aria-label={title}
             autoFocus
             onText={(text) => setEdit({ before: edit.before, text })}
             onBlur={save}
@@ -138,24 +143,5 @@ export function Cell({ table, leaf, row, value, onDemand, at }: Props) {
         </div>
       )}
     </td>
-  );
-}
-
-export function ValueText({ value, leaf, limit = 300 }: { value: Tree | undefined; leaf?: Leaf; limit?: number }) {
-  if (value === null || value === undefined) return <span className="null">NULL</span>;
-  const text = toText(value, leaf);
-  const [, id, path] = (leaf && isAsset(leaf) && /^asset:([0-9a-f]{6})[0-9a-f]{58}\/(.+)/.exec(text)) || [];
-  // The beginning of the id tells two versions of a file apart.
-  if (path)
-    return (
-      <span className="value" title={text}>
-        <Icon name="file" /> {path} <small className="soft">{id}</small>
-      </span>
-    );
-  return (
-    <span className={typeof value === 'number' || typeof value === 'bigint' ? 'value number' : 'value'}>
-      {/^#[0-9a-f]{6}$/i.test(text) && <i className="swatch" style={{ background: text }} />}
-      {text.length > limit ? `${text.slice(0, limit)}…` : text}
-    </span>
   );
 }

@@ -1,4 +1,5 @@
 import { useEffect, useRef, useState } from 'react';
+import type { FieldChoice } from 'sharelite/forms';
 import { tableOf, type Table } from 'sharelite/tables';
 import { href, route, setQuery } from '../app/route';
 import { t } from '../app/text';
@@ -9,6 +10,7 @@ import { Empty, ErrorMessage } from '../ui/messages';
 import { ImportCsv } from './ImportCsv';
 import { isComparison, OPERATORS, type Filter, type Operator, type View } from './rows';
 import { TableView } from './TableView';
+import { columnField, columnTitle, tableTitle } from './titles';
 
 export const topTables = (schema: Schema): Table[] => [...schema.tables.values()].filter(({ parent }) => !parent);
 
@@ -69,7 +71,7 @@ export function DataPage() {
         view={view}
         onChange={({ page, sort, isDescending }) => setQuery({ page, sort, order: isDescending ? 'desc' : undefined })}
       >
-        <Search table={table.name} value={view.search ?? ''} />
+        <Search table={tableTitle(schema, table)} value={view.search ?? ''} />
         <DialogButton
           title={t('Filter')}
           label={
@@ -84,7 +86,8 @@ export function DataPage() {
         {isEditor && !at && <ImportCsv project={project.id} table={table.name} />}
         {filters.map(([column, operator, text], index) => (
           <span key={index} className="chip">
-            {column} {operatorName(operator)} {text}
+            {columnTitle(schema, table, column)} {operatorName(operator)}{' '}
+            {choicesFor(schema, table, column, operator)?.find(({ value }) => String(value) === text)?.title ?? text}
             <IconButton
               icon="close"
               label={t('Remove filter')}
@@ -113,6 +116,12 @@ function parseFilters(text = '[]'): Filter[] | undefined {
 }
 
 const operatorName = (operator: Operator): string => (isComparison(operator) ? operator : t(operator));
+
+/** The values that a filter can choose from. Choices of JSON properties are compared as text, which the user types. */
+function choicesFor(schema: Schema, table: Table, column: string, operator: Operator): FieldChoice[] | undefined {
+  const field = columnField(schema, table, column);
+  return (operator === '=' || operator === '≠') && field?.kind !== 'json' ? field?.choices : undefined;
+}
 
 function Search({ table, value }: { table: string; value: string }) {
   const [typed, setTyped] = useState<string>();
@@ -150,19 +159,24 @@ function Search({ table, value }: { table: string; value: string }) {
 
 function FilterForm({ table, onAdd }: { table: Table; onAdd: (filter: Filter) => void }) {
   const [operator, setOperator] = useState<Operator>('=');
+  const { schema } = useProject();
+  const [column, setColumn] = useState(table.root.leaves[0]?.column ?? '');
   const [text, setText] = useState('');
+  const choices = choicesFor(schema, table, column, operator);
   const hasValue = !operator.endsWith('empty');
   return (
     <Form
       action={t('Apply')}
-      onSubmit={(field) => onAdd([table.root.leaves[Number(field('column'))]!.column, operator, hasValue ? text : ''])}
+      onSubmit={(field) =>
+        onAdd([column, operator, choices ? String(choices[Number(field('choice'))]!.value) : hasValue ? text : ''])
+      }
     >
       <label>
         {t('Property')}
-        <select name="column">
-          {table.root.leaves.map(({ column }, index) => (
-            <option key={column} value={index}>
-              {column}
+        <select onChange={({ target }) => setColumn(target.value)}>
+          {table.root.leaves.map((leaf) => (
+            <option key={leaf.column} value={leaf.column}>
+              {columnTitle(schema, table, leaf.column)}
             </option>
           ))}
         </select>
@@ -180,7 +194,17 @@ function FilterForm({ table, onAdd }: { table: Table; onAdd: (filter: Filter) =>
       {hasValue && (
         <label>
           {t('Value')}
-          <input autoComplete="off" value={text} onChange={({ target }) => setText(target.value)} />
+          {choices ? (
+            <select name="choice">
+              {choices.map(({ title }, index) => (
+                <option key={index} value={index}>
+                  {title}
+                </option>
+              ))}
+            </select>
+          ) : (
+            <input autoComplete="off" value={text} onChange={({ target }) => setText(target.value)} />
+          )}
         </label>
       )}
     </Form>

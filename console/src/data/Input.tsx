@@ -1,17 +1,14 @@
 import { keepPreviousData, useQuery } from '@tanstack/react-query';
 import { useId, type HTMLAttributes } from 'react';
-import type { Tree } from 'sharelite';
+import { rowLabel } from 'sharelite/forms';
 import { quoted, type Leaf, type Table } from 'sharelite/tables';
 import { runSql } from '../app/api';
-import { useProject, type Reference } from '../project/context';
-import { combine, condition, fromTable } from './rows';
+import { useProject } from '../project/context';
+import { nameColumns } from './rowNames';
+import { byColumn, combine, condition, fromTable } from './rows';
+import { columnField, tableField } from './titles';
+import { referenceOf } from './Value';
 import { isBoolean, isNumeric, toText } from './values';
-
-export function useReference(table: Table, leaf: Leaf): Reference | undefined {
-  return useProject()
-    .schema.info.get(table.name)
-    ?.references.find(({ columns }) => columns.includes(leaf.column));
-}
 
 export interface InputProps extends HTMLAttributes<HTMLElement> {
   table: Table;
@@ -25,7 +22,8 @@ export interface InputProps extends HTMLAttributes<HTMLElement> {
 
 /** The control that fits a property. */
 export function Input({ table, leaf, text, onText, error, readOnly, ...attributes }: InputProps) {
-  const reference = useReference(table, leaf);
+  const { schema } = useProject();
+  const reference = referenceOf(schema, table, leaf.column);
   const list = useId();
   const common = {
     ...attributes,
@@ -34,17 +32,17 @@ export function Input({ table, leaf, text, onText, error, readOnly, ...attribute
     ref: (element: Pick<HTMLInputElement, 'setCustomValidity'> | null) => element?.setCustomValidity(error ?? ''),
     onChange: ({ target }: { target: { value: string } }) => onText?.(target.value),
   };
-  const choices = isBoolean(leaf) ? [true, false] : (leaf.schema.enum as Tree[] | undefined);
+  const choices = isBoolean(leaf)
+    ? [true, false].map((value) => ({ value, title: String(value) }))
+    : columnField(schema, table, leaf.column)?.choices;
   if (choices && !readOnly) {
-    const options = new Set([
-      ...(leaf.default === undefined ? [''] : []),
-      ...choices.map((choice) => toText(choice, leaf)),
-    ]);
+    const titles = new Map(choices.map(({ value, title }) => [toText(value, leaf), title]));
+    const options = new Set([...(leaf.default === undefined ? [''] : []), ...titles.keys(), text]);
     return (
       <select {...common}>
-        {[...options.add(text)].map((option) => (
+        {[...options].map((option) => (
           <option key={option} value={option}>
-            {option}
+            {titles.get(option) ?? option}
           </option>
         ))}
       </select>
@@ -97,13 +95,13 @@ export function Input({ table, leaf, text, onText, error, readOnly, ...attribute
 function Suggestions({ id, table: name, column, text }: { id: string; table: string; column: string; text: string }) {
   const { project, schema } = useProject();
   const table = schema.tables.get(name)!;
-  const columns = [column, ...table.columns.filter((other) => /^(name|title|label)$/i.test(other)).slice(0, 1)];
+  const columns = [column, ...nameColumns(schema, table)];
   const { sql, params } = combine(
     columns.map((each) => condition(table, [each, 'contains', text])),
     'OR',
   );
   const { data, error } = useQuery({
-    queryKey: ['suggestions', project.id, name, column, text],
+    queryKey: ['suggestions', project.id, name, columns, text],
     queryFn: () =>
       runSql(project.id, [
         { sql: `SELECT ${columns.map(quoted).join()} ${fromTable(table)} WHERE ${sql} LIMIT 20`, params },
@@ -113,9 +111,14 @@ function Suggestions({ id, table: name, column, text }: { id: string; table: str
   if (error) return <small className="soft">{error.message}</small>;
   return (
     <datalist id={id}>
-      {data?.results[0]?.rows.map(([key, label], index) => (
-        <option key={index} value={toText(key)} label={toText(label)} />
-      ))}
+      {data &&
+        byColumn(data.results[0]!).map((cells, index) => (
+          <option
+            key={index}
+            value={toText(cells.get(column))}
+            label={rowLabel(tableField(schema, table), Object.fromEntries(cells))}
+          />
+        ))}
     </datalist>
   );
 }

@@ -11,6 +11,8 @@ import { deleteRows, useEditableStore, useLoadedRows } from './editing';
 import { Grid } from './Grid';
 import { NewRowPanel, RowPanel } from './RowPanel';
 import { cellValue, equalTo, hasPath, MAX_MATCHES, PAGE_SIZE, rowsHref, useRows, type Row, type View } from './rows';
+import { columnField, columnTitle, itemTitle, tableTitle, unitOf } from './titles';
+import { useNameOrKey } from './Value';
 import { inDisplayOrder, typeName } from './values';
 
 const DEFAULT_COLUMNS = 16;
@@ -33,7 +35,7 @@ function isLarge(table: Table, { cells }: Row): boolean {
 
 /** One page of a table or nested list, with its toolbar. */
 export function TableView({ table, parent, view, onChange, children }: Props) {
-  const { project, schema } = useProject();
+  const { schema } = useProject();
   const onDemand = useEditableStore(schema, table, view.at);
   const store = onDemand?.store;
   const {
@@ -132,7 +134,8 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
                   checked={columns.includes(column)}
                   onChange={() => setChosenColumns(toggled(columns, column))}
                 />
-                {column}
+                <span className="grow">{columnTitle(schema, table, column)}</span>
+                <code className="soft">{column}</code>
               </label>
             ))}
           </div>
@@ -146,7 +149,7 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
       </div>
       <ErrorMessage error={error ?? count.error ?? loadError} />
       <div className="scroll" aria-busy={isPlaceholderData}>
-        <Grid label={table.name}>
+        <Grid label={tableTitle(schema, table)}>
           <thead>
             <tr>
               <td className="control">
@@ -161,20 +164,22 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
                 )}
               </td>
               <td className="control" />
-              {parentTable && <th>{parentTable.name}</th>}
+              {parentTable && <th title={parentTable.name}>{itemTitle(schema, parentTable)}</th>}
               {table.children.map(({ table: child }) => (
-                <th key={child.name}>
-                  {child.name.slice(table.name.length + 1)} <small>list</small>
+                <th key={child.name} title={child.name}>
+                  {columnTitle(schema, table, child.name.slice(table.name.length + 1))} <small>list</small>
                 </th>
               ))}
               {visibleLeaves.map((leaf) => (
                 <th
                   key={leaf.column}
+                  title={`${leaf.column}\n${columnField(schema, table, leaf.column)?.description ?? ''}`.trim()}
                   aria-sort={view.sort !== leaf.column ? undefined : view.isDescending ? 'descending' : 'ascending'}
                 >
                   <button tabIndex={-1} onClick={() => sortBy(leaf.column)}>
                     {table.key.includes(leaf.column) && <Icon name="key" />}
-                    {leaf.column} <small>{typeName(leaf)}</small>
+                    {columnTitle(schema, table, leaf.column)}{' '}
+                    <small>{unitOf(columnField(schema, table, leaf.column)) ?? typeName(leaf)}</small>
                     {view.sort === leaf.column && <Icon name={view.isDescending ? 'down' : 'up'} />}
                   </button>
                 </th>
@@ -204,13 +209,7 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
                     </td>
                     {parentTable && (
                       <td>
-                        <a
-                          className="chip"
-                          tabIndex={-1}
-                          href={rowsHref(project.id, parentTable.name, equalTo(parentTable.key, parentKey), view.at)}
-                        >
-                          {parentKey.join(', ')} →
-                        </a>
+                        <ParentLink table={parentTable} rowKey={parentKey} at={view.at} />
                       </td>
                     )}
                     {lists.map(({ path }, index) => (
@@ -290,11 +289,23 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
 const toggled = (list: string[], item: string): string[] =>
   list.includes(item) ? list.filter((other) => other !== item) : [...list, item];
 
+function ParentLink({ table, rowKey, at }: { table: Table; rowKey: Key; at: number | undefined }) {
+  const { project, schema } = useProject();
+  const name = useNameOrKey({ table, rowKey, at });
+  return (
+    <a className="chip" tabIndex={-1} href={rowsHref(project.id, table.name, equalTo(table.key, rowKey), at)}>
+      <span className="value">{name || itemTitle(schema, table)}</span> →
+    </a>
+  );
+}
+
 function NestedList({ table, parent, at }: { table: Table; parent: Key; at: number | undefined }) {
+  const { schema } = useProject();
   const [view, setView] = useState<View>({ filters: equalTo(table.key, parent), page: 0, at });
   return (
     <TableView table={table} parent={parent} view={view} onChange={setView}>
-      <code>{table.name}</code>
+      <b>{tableTitle(schema, table)}</b>
+      <code className="soft">{table.name}</code>
     </TableView>
   );
 }

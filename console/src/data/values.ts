@@ -1,5 +1,6 @@
 /** Converts between the values of properties and the text in cells and inputs. */
 import type { Tree } from 'sharelite';
+import type { FieldChoice } from 'sharelite/forms';
 import { columnSegments, numberOf, type Leaf, type Table } from 'sharelite/tables';
 import { formatBytes, t } from '../app/text';
 
@@ -33,10 +34,9 @@ export function toText(value: Tree | undefined, leaf?: Leaf): string {
 }
 
 /** Null resets the property. Throws if JSON is malformed; the store validates everything else. */
-export function fromText(text: string, leaf: Leaf): Tree {
-  const choices = leaf.schema.enum as Tree[] | undefined;
-  const choice = choices?.find((value) => toText(value, leaf) === text);
-  if (choice !== undefined) return choice;
+export function fromText(text: string, leaf: Leaf, choices?: FieldChoice[]): Tree {
+  const choice = choices?.find(({ value }) => toText(value, leaf) === text);
+  if (choice) return choice.value;
   if (text === '')
     return leaf.type === 'TEXT' &&
       leaf.form === 'plain' &&

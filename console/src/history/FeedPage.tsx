@@ -6,7 +6,8 @@ import { token } from '../app/state';
 import { t } from '../app/text';
 import { liveKey, useProject } from '../project/context';
 import { ErrorMessage, Loading } from '../ui/messages';
-import { CommitLine, CommitSummary, Diff } from './changes';
+import { CommitLine, Diff } from './changes';
+import { CommitSummary } from './summary';
 
 const MAX_COMMITS = 15;
 /** Larger commits only link to the history. */

@@ -4,14 +4,16 @@ import type { MergeOptions, NamedVersion, RollbackResult } from 'sharelite';
 import { download, json, projectsClient, queries, request, titleOf, usePolled, useProjects, useUser } from '../app/api';
 import { href, route, setQuery } from '../app/route';
 import { formatList, t } from '../app/text';
-import { liveKey, useProject } from '../project/context';
+import { tableTitle } from '../data/titles';
+import { liveKey, useProject, type Schema } from '../project/context';
 import { openProject } from '../projects/ProjectList';
 import { readTitleAndName, TitleAndName, WorkspaceField } from '../projects/projectFields';
 import { ActionButton, More, SearchBox } from '../ui/controls';
 import { ConfirmForm, DialogButton, Form, type ReadField } from '../ui/Dialog';
 import { Icon } from '../ui/Icon';
 import { ErrorMessage, Loading } from '../ui/messages';
-import { CommitLine, CommitSummary, Diff, PAGED } from './changes';
+import { CommitLine, Diff, PAGED } from './changes';
+import { CommitSummary } from './summary';
 
 export function HistoryPage() {
   const { project, history, isEditor } = useProject();
@@ -247,12 +249,15 @@ function Fork({ version }: { version: number }) {
   );
 }
 
-function rowCounts({ rows }: Pick<RollbackResult, 'rows'>): string {
+const titleOfTable = (schema: Schema, name: string): string =>
+  schema.tables.has(name) ? tableTitle(schema, schema.tables.get(name)!) : name;
+
+function rowCounts(schema: Schema, { rows }: Pick<RollbackResult, 'rows'>): string {
   const kinds = ['inserted', 'updated', 'deleted'] as const;
   return Object.entries(rows)
     .map(
       ([table, counts]) =>
-        `${table}: ${formatList(kinds.filter((kind) => counts[kind] > 0).map((kind) => t(`{n} ${kind}`, { n: counts[kind] })))}`,
+        `${titleOfTable(schema, table)}: ${formatList(kinds.filter((kind) => counts[kind] > 0).map((kind) => t(`{n} ${kind}`, { n: counts[kind] })))}`,
     )
     .join('; ');
 }
@@ -261,13 +266,13 @@ function rowCounts({ rows }: Pick<RollbackResult, 'rows'>): string {
 const PREVIEW = { gcTime: 0, staleTime: 'static' } as const;
 
 function Rollback({ version }: { version: number }) {
-  const { project, history } = useProject();
+  const { project, schema, history } = useProject();
   const { data, error, isPending } = useQuery({
     queryKey: ['rollback', project.id, version],
     queryFn: () => history.preview(version),
     ...PREVIEW,
   });
-  const counts = data && rowCounts(data);
+  const counts = data && rowCounts(schema, data);
   return (
     <Form
       action={t('Roll back')}
@@ -288,7 +293,7 @@ function Rollback({ version }: { version: number }) {
 }
 
 function Merge() {
-  const { project, history } = useProject();
+  const { project, schema, history } = useProject();
   const [search, setSearch] = useState('');
   const others = useProjects(project.workspace, search.trim());
   const [{ from, prefer }, setChoice] = useState<{ from: string; prefer?: MergeOptions['prefer'] }>({ from: '' });
@@ -298,7 +303,7 @@ function Merge() {
     enabled: from !== '',
     ...PREVIEW,
   });
-  const counts = data && rowCounts(data);
+  const counts = data && rowCounts(schema, data);
   const conflicting = data?.conflicting ?? 0;
   return (
     <Form

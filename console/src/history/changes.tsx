@@ -1,17 +1,18 @@
 /** Commits and what they changed, property by property. */
-import { useInfiniteQuery, useMutation, useQuery } from '@tanstack/react-query';
+import { useInfiniteQuery, useMutation } from '@tanstack/react-query';
 import { useMemo } from 'react';
-import type { Commit, Key, RowDifference, Value } from 'sharelite';
-import { rowPath, showLeaf, tableSince, type Table } from 'sharelite/tables';
-import { projectsClient, titleOf } from '../app/api';
-import { formatList, formatTime, t, userLabel } from '../app/text';
-import { ValueText } from '../data/Cell';
+import type { Commit, Key, RowDifference } from 'sharelite';
+import { rowPath, tableSince, type Table } from 'sharelite/tables';
+import { formatTime, t, userLabel } from '../app/text';
 import { useEditableStore, useLoadedRows } from '../data/editing';
 import { equalTo, hasPath, rowsHref } from '../data/rows';
+import { columnField, columnTitle, unitOf } from '../data/titles';
+import { RowTitle } from '../data/Value';
 import { liveKey, useProject, useSchema, type Schema } from '../project/context';
 import { Avatar, More } from '../ui/controls';
 import { ErrorMessage, notify } from '../ui/messages';
 import { restoreRow } from './restoreRow';
+import { StoredValue, wholeRow } from './summary';
 
 export const PAGED = {
   initialPageParam: undefined as number | undefined,
@@ -28,41 +29,6 @@ export function CommitLine({ commit: { by, byName, at, version } }: { commit: Co
       <code className="soft">v{version}</code>
     </span>
   );
-}
-
-export function CommitSummary({
-  commit: { version, kind, tag, restored, source, rows },
-}: {
-  commit: Commit & { rows: Record<string, number> };
-}) {
-  const counts = formatList(
-    Object.entries(rows).map(([table, n]) => t('{n} row of {table}|{n} rows of {table}', { n, table })),
-  );
-  const text =
-    restored !== undefined
-      ? t('restored version {n}', { n: restored })
-      : version === 1
-        ? t('created the project')
-        : kind === 'schema'
-          ? t('changed the contract')
-          : counts || t('No changes');
-  return (
-    <span>
-      {kind === 'merge' && source && <MergeSource {...source} />}
-      {text} {tag && <span className="badge">{tag}</span>}
-    </span>
-  );
-}
-
-function MergeSource({ project, version }: { project: string; version: number }) {
-  // The other project may be deleted, or hidden from this user.
-  const { data } = useQuery({
-    queryKey: ['merge source', project],
-    queryFn: () => projectsClient().get(project),
-    staleTime: Infinity,
-  });
-  const name = data ? titleOf(data) : t('another project');
-  return `${t('merged {name}, version {n}', { name, n: version })} · `;
 }
 
 /** The rows that differ between two versions. */
@@ -82,17 +48,20 @@ export function Diff({ from, to }: { from: number; to: number }) {
       {rows?.map((row, index) => {
         const table = schema.tables.get(tableSince(schema, row.table, later));
         const name = `${row.table} / ${row.key.join(', ')}`;
+        const title = table && <RowTitle table={table} rowKey={row.key} cells={wholeRow(row)} />;
         return (
           <section key={index} className="card change" aria-label={name}>
             <header className="row">
               <span className={`badge ${TONES[row.change]}`}>{t(row.change)}</span>
-              <code className="grow">
-                {table && row.change !== 'deleted' ? (
-                  <a href={rowsHref(project.id, table.name, equalTo(table.key, row.key))}>{name}</a>
+              <span className="grow" title={name}>
+                {!table ? (
+                  <code>{name}</code>
+                ) : row.change === 'deleted' ? (
+                  title
                 ) : (
-                  name
+                  <a href={rowsHref(project.id, table.name, equalTo(table.key, row.key))}>{title}</a>
                 )}
-              </code>
+              </span>
               {row.change !== 'inserted' && (
                 <RestoreButton tableName={row.table} namedAt={later} rowKey={row.key} version={from} />
               )}
@@ -152,11 +121,11 @@ function Properties({
   row: Pick<RowDifference, 'change' | 'old' | 'new'>;
   authors?: RowDifference['by'];
 }) {
+  const { schema } = useProject();
   const columns = Object.keys({ ...row.old, ...row.new });
-  const show = (column: string, cell: Value | undefined) => {
-    const leaf = table?.root.leaves.find((each) => each.column === column);
-    return <ValueText value={leaf && leaf.type !== 'BLOB' ? showLeaf(leaf, cell) : cell} leaf={leaf} limit={10_000} />;
-  };
+  const show = (column: string, cells: RowDifference['old']) => (
+    <StoredValue table={table} column={column} cells={cells} limit={10_000} />
+  );
   return (
     columns.length > 0 && (
       <table className="list">
@@ -171,11 +140,12 @@ function Properties({
         <tbody>
           {columns.map((column) => (
             <tr key={column}>
-              <td>
-                <code>{column}</code>
+              <td title={column}>
+                {table ? columnTitle(schema, table, column) : column}{' '}
+                <small className="soft">{table && unitOf(columnField(schema, table, column))}</small>
               </td>
-              <td>{row.change !== 'inserted' && <del>{show(column, row.old[column])}</del>}</td>
-              <td>{row.change !== 'deleted' && <ins>{show(column, row.new[column])}</ins>}</td>
+              <td>{row.change !== 'inserted' && <del>{show(column, row.old)}</del>}</td>
+              <td>{row.change !== 'deleted' && <ins>{show(column, row.new)}</ins>}</td>
               {authors && (
                 <td className="soft">
                   {authors[column] &&

@@ -9,6 +9,7 @@ import { language } from '../app/state';
 import { t } from '../app/text';
 import { ContractPage } from '../contract/ContractPage';
 import { currentTable, DataPage, topTables } from '../data/DataPage';
+import { tableTitle } from '../data/titles';
 import { FeedPage } from '../history/FeedPage';
 import { HistoryPage } from '../history/HistoryPage';
 import { SqlPage } from '../sql/SqlPage';
@@ -24,6 +25,8 @@ import { ShareButton } from './ShareButton';
 import { ViewAsPage } from './ViewAsPage';
 
 const FilesPage = lazy(async () => ({ default: (await import('../files/FilesPage')).FilesPage }));
+
+const DEMO_CONTRACT = 'building-site';
 
 const SECTIONS = [
   { name: 'data', label: 'Data', icon: 'table', Page: DataPage },
@@ -61,7 +64,7 @@ function PartlyHiddenProject({ project }: { project: ProjectInfo }) {
               role: roleLabel(project.role),
             })}
           </p>
-          {project.contract === 'annotation' && <a href={`demo/?project=${project.id}`}>{t('Open demo')}</a>}
+          {project.contract === DEMO_CONTRACT && <a href={`demo/?project=${project.id}`}>{t('Open demo')}</a>}
         </Empty>
         {project.member && <LeaveProject project={project} />}
       </div>
@@ -102,10 +105,11 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
             {topTables(schema).map((table) => (
               <a
                 key={table.name}
+                title={table.name}
                 href={href(`projects/${id}/data`, { table: table.name, at: query.at })}
                 aria-current={section.name === 'data' && table === currentTable(schema, query.table)}
               >
-                {table.name}
+                {tableTitle(schema, table)}
               </a>
             ))}
           </nav>
@@ -119,7 +123,7 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
           <h1>{titleOf(project)}</h1>
           <span className={project.role === 'owner' ? 'badge wide-only' : 'badge'}>{roleLabel(project.role)}</span>
           <span className="soft grow">
-            {project.contract === 'annotation' && (
+            {project.contract === DEMO_CONTRACT && (
               <a href={`demo/?project=${id}`} target="_blank" rel="noopener">
                 {t('Open demo')}
               </a>
@@ -173,7 +177,9 @@ function UndoButtons({ onDemand }: { onDemand: OnDemandStore }) {
   useEffect(() => manager.subscribe(reportSkipped), [manager]);
   useEffect(() => {
     const onKeyDown = (event: KeyboardEvent) => {
-      const isTyping = (event.target as Element).closest('input:not([type=checkbox]), textarea, dialog');
+      const isTyping = (event.target as Element).closest(
+        'input:not([type=checkbox]), textarea, [contenteditable], dialog',
+      );
       if (!canWrite || isTyping || !(event.ctrlKey || event.metaKey) || event.key.toLowerCase() !== 'z') return;
       event.preventDefault();
       run(event.shiftKey ? 'redo' : 'undo');

@@ -5,6 +5,7 @@ import { parameterText, readParameter, type ContractRole, type GrantedRole } fro
 import { openDatabaseFile, quoted, type DatabaseFile } from 'sharelite/tables';
 import { projectsClient, requestFile, type SqlResult } from '../app/api';
 import { formatList, formatTime, t, userLabel } from '../app/text';
+import { SqlEditor } from '../sql/SqlEditor';
 import { MAX_ROWS, Result } from '../sql/SqlPage';
 import { requestsOf } from '../sql/statements';
 import { Empty, ErrorMessage, Loading } from '../ui/messages';
@@ -237,16 +238,7 @@ function FileBrowser({ file }: { file: DatabaseFile }) {
         </div>
         {hidden.length > 0 && <span className="soft">{t('Hidden: {tables}', { tables: formatList(hidden) })}</span>}
       </div>
-      <textarea
-        className="code"
-        aria-label={t('SQL')}
-        rows={2}
-        spellCheck={false}
-        autoCapitalize="off"
-        value={script}
-        onChange={({ target }) => setScript(target.value)}
-        onKeyDown={(event) => event.key === 'Enter' && (event.ctrlKey || event.metaKey) && submit(script)}
-      />
+      <SqlEditor lines={2} value={script} onChange={setScript} onRun={submit} />
       <div className="row">
         <button aria-keyshortcuts="Control+Enter" onClick={() => submit(script)}>
           {t('Run')}

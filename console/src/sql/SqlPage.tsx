@@ -3,12 +3,13 @@ import { useState } from 'react';
 import { quoted } from 'sharelite/tables';
 import { queries, runSql, statusOf, type SqlResult } from '../app/api';
 import { t } from '../app/text';
-import { ValueText } from '../data/Cell';
 import { currentTable } from '../data/DataPage';
+import { ValueText } from '../data/Value';
 import { liveKey, useProject } from '../project/context';
 import { Switcher } from '../ui/controls';
 import { ErrorMessage } from '../ui/messages';
 import { Chart } from './Chart';
+import { SqlEditor } from './SqlEditor';
 import { requestsOf } from './statements';
 
 export const MAX_ROWS = 500;
@@ -39,24 +40,20 @@ export function SqlPage() {
     },
     onSettled: () => void queries.invalidateQueries({ queryKey: liveKey(project.id) }),
   });
-  const run = () => isPending || mutate(script);
+  const run = (text: string) => isPending || mutate(text);
   return (
     <div className="page full">
-      <textarea
-        className="code"
-        aria-label={t('SQL')}
-        rows={6}
-        spellCheck={false}
-        autoCapitalize="off"
+      <SqlEditor
+        lines={6}
         value={script}
-        onChange={({ target }) => {
-          setScript(target.value);
-          queries.setQueryData(key, target.value);
+        onChange={(text) => {
+          setScript(text);
+          queries.setQueryData(key, text);
         }}
-        onKeyDown={(event) => event.key === 'Enter' && (event.ctrlKey || event.metaKey) && run()}
+        onRun={run}
       />
       <div className="row">
-        <button className="primary" aria-busy={isPending} aria-keyshortcuts="Control+Enter" onClick={run}>
+        <button className="primary" aria-busy={isPending} aria-keyshortcuts="Control+Enter" onClick={() => run(script)}>
           {t('Run')}
         </button>
         <kbd className="soft wide-only">Ctrl ↵</kbd>
