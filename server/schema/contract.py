@@ -9,12 +9,13 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
 from typing import Any
 
 from ..common.errors import RoleNotUsable
 from ..common.model import GrantedRole
+from ..processes.budget import SizedCache
 from .asset_properties import find_asset_columns
 from .contract_column import Column
 from .contract_document import ANNOTATIONS, Document
@@ -34,6 +35,8 @@ from .validation.validation_limits import CONTRACT_WORK, VALIDATION_SECONDS, lim
 COLUMN_BYTES = 8 << 10
 #: Rules from grants that a contract keeps after reading them.
 CACHED_RULES = 16
+#: The memory of a parsed document for each character of its JSON text, at most.
+DOCUMENT_BYTES = 32
 _TOP_LEVEL_KEYWORDS = frozenset(
     "$schema $id $comment $defs title description type properties required additionalProperties examples".split()
 )
@@ -123,8 +126,24 @@ class Contract:
 
     @classmethod
     def parse(cls, document: Any, name: str = "", number: int = 0) -> Contract:
-        """Parse and validate a document. Raises ContractInvalid with all errors found, each with its JSON pointer."""
-        source = Document.from_value(document)
+        """Parse and validate a document. Raises ContractInvalid with all errors found, each with its JSON pointer.
+
+        Contracts with the same document share it and their tables, so never change them.
+        """
+        try:
+            text = json.dumps(document)  # not canonical, because the order of properties is that of the columns
+        except (TypeError, ValueError, RecursionError):
+            return cls._read(Document.from_value(document))  # raises with the reason
+        key = hashlib.sha256(text.encode()).digest()
+        parsed = _PARSED.find(key)
+        if parsed is None:
+            # A copy, because the caller may change its document later.
+            parsed = cls._read(Document(json.loads(text), Document.from_value(document).text))
+            _PARSED.put(key, parsed, parsed.memory_bytes + DOCUMENT_BYTES * len(text))
+        return replace(parsed, name=name, number=number)
+
+    @classmethod
+    def _read(cls, source: Document) -> Contract:
         errors = ContractErrors()
         check_keywords(source, errors)
         graph = ReferenceGraph(source, errors)
@@ -150,7 +169,11 @@ class Contract:
         roles = read_roles(source.value.get("x-access", {}), tables, errors)
         errors.raise_if_any()
         digest = hashlib.sha256(source.text.encode()).hexdigest()
-        return cls(name, source.value, digest, tables, number, roles)
+        return cls("", source.value, digest, tables, roles=roles)
+
+
+#: By the hash of their JSON text. Most projects of a server have one of a few contracts.
+_PARSED = SizedCache[Contract](32 << 20)
 
 
 def _check_top_level(document: Schema, errors: ContractErrors) -> None:

@@ -85,6 +85,11 @@ class Table:
     def references(self) -> tuple[Reference, ...]:
         return tuple(Reference(link.columns, link.table, link.target) for link in self.foreign_keys)
 
+    @cached_property
+    def sparse_objects(self) -> tuple[ObjectLayout, ...]:
+        """The objects that are absent while all their columns are NULL, outer ones first."""
+        return tuple(group for group in self.root.groups if group.sparse)
+
     @property
     def fulltext_index(self) -> str | None:
         """Name of the full-text index, if any. The index is stored outside the project's own tables."""

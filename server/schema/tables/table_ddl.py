@@ -89,7 +89,7 @@ def value_with_default(table: Table, column: Column) -> str:
     if column.default is None:
         return name
     full = f"coalesce({name},{literal(column.default)})"
-    inside = [group for group in table.root.groups if group.sparse and column.path[: len(group.path)] == group.path]
+    inside = [group for group in table.sparse_objects if column.path[: len(group.path)] == group.path]
     if inside:  # the innermost object: if it is present, the outer ones are too
         full = f"CASE WHEN {_any_not_null([leaf.name for leaf in inside[-1].leaves])} THEN {full} END"
     return full

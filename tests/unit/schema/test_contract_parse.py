@@ -141,3 +141,27 @@ def test_a_recursive_value_is_one_column_and_is_checked_to_its_depth() -> None: 
     assert (table.columns["notes"].type, table.columns["notes"].form) == ("TEXT", "json")
     wrong = table.rules.check_cell("notes", '[{"text":"a","answers":[{"text":1}]}]')
     assert [error.pointer for error in wrong] == ["/notes/0/answers/0/text"]
+
+
+def table_with(*names: str) -> dict[str, Any]:
+    items = {"type": "object", "required": ["id"], "properties": {name: {"type": "string"} for name in names}}
+    return {"type": "object", "properties": {"note": {"type": "array", "items": items}}}
+
+
+def test_contracts_with_the_same_document_share_their_tables() -> None:
+    first = Contract.parse(table_with("id", "shared"), "a", 1)
+    second = Contract.parse(table_with("id", "shared"), "b", 2)
+    assert second.tables is first.tables
+    assert [(each.name, each.number) for each in (first, second)] == [("a", 1), ("b", 2)]
+
+
+def test_the_order_of_properties_is_that_of_each_document() -> None:
+    orders = [("id", "one", "two"), ("id", "two", "one")]
+    assert [tuple(Contract.parse(table_with(*order)).tables["note"].columns) for order in orders] == orders
+
+
+def test_changing_a_document_does_not_change_the_contracts_that_were_parsed_from_it() -> None:
+    document = table_with("id", "kept")
+    Contract.parse(document)
+    document["properties"].clear()
+    assert Contract.parse(table_with("id", "kept")).document == table_with("id", "kept")
