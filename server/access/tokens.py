@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import hashlib
 import json
 import logging
 import time
@@ -25,11 +26,15 @@ from msgspec import Struct
 from starlette.requests import HTTPConnection
 
 from ..common.errors import ShareliteError, TokenTooLarge, Unauthenticated
+from ..processes.budget import SizedCache
 from .auth import LEEWAY_SECONDS, Identity, is_valid_user
 from .roles import RoleClaim
 
 logger = logging.getLogger(__name__)
 MAX_TOKEN_LENGTH = 8 * 1024
+#: Memory for the identities of verified tokens, and the most that one takes for each character of its token.
+VERIFIED_BYTES = 16 << 20
+IDENTITY_BYTES = 8
 #: Minimum interval between downloads of a key set for an unknown `kid`.
 REFRESH_SECONDS = 60.0
 #: Key sets are reloaded after LIFETIME_SECONDS, so that revoked keys expire. If reloading fails, the old keys are
@@ -158,6 +163,8 @@ class Keyring:
     def __init__(self, keys: Mapping[str, Key], sets: tuple[KeySet, ...] = ()) -> None:
         self.keys = keys
         self._sets = sets
+        #: By the hash of the token, with the key that has verified it.
+        self._verified = SizedCache[tuple[Key, Identity]](VERIFIED_BYTES)
 
     async def __call__(self, token: str | None, connection: HTTPConnection | None = None) -> Identity | None:
         return None if token is None else await self.identify(token)
@@ -172,12 +179,12 @@ class Keyring:
             if not isinstance(kid, str) or kid in self.keys:
                 if (key := self._own_key(kid)) is None or header.get("alg") != key.algorithm:
                     raise Unauthenticated
-                return _verify(token, key)
+                return self._verify(token, key)
             # Providers may use the same `kid`. Do not wait for the others if one is known to have the key.
             for each in sorted(self._sets, key=lambda each: not each.has_key(kid)):
                 if (key := await each.key(kid)) is not None and header.get("alg") == key.algorithm:
                     with suppress(*OTHER_PROVIDER_ERRORS):
-                        return _verify(token, key)
+                        return self._verify(token, key)
             raise Unauthenticated
         except INVALID_TOKEN_ERRORS as problem:
             # The exception's message may quote the token, so only its name is kept.
@@ -188,11 +195,17 @@ class Keyring:
             return next(iter(self.keys.values())) if len(self.keys) == 1 and not self._sets else None
         return self.keys.get(kid) if isinstance(kid, str) else None
 
-
-def _verify(token: str, key: Key) -> Identity:
-    claims = key.claims(token)
-    _json_object(token.split(".")[1])
-    return _identity(claims, key.provider)
+    def _verify(self, token: str, key: Key) -> Identity:
+        """Checks the signature only once for each token and key."""
+        digest = hashlib.sha256(token.encode()).digest()
+        known = self._verified.find(digest)
+        if known is not None and known[0] == key and not known[1].is_expired:
+            return known[1]
+        claims = key.claims(token)
+        _json_object(token.split(".")[1])
+        identity = _identity(claims, key.provider)
+        self._verified.put(digest, (key, identity), IDENTITY_BYTES * len(token))
+        return identity
 
 
 def _header(token: str) -> dict[str, Any]:

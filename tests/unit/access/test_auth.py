@@ -237,6 +237,32 @@ def test_a_secret_is_never_used_to_check_a_token_of_an_asymmetric_key(tmp_path: 
         identify(ring, f"{head}.{mac}")
 
 
+def test_a_token_that_was_accepted_is_rejected_once_it_expires(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:  # P1
+    ring = keyring(tmp_path, HS256)
+    token = signed({"exp": int(time.time()) - 1})
+    assert identify(ring, token) is identify(ring, token)
+    for module in ("auth", "tokens"):
+        monkeypatch.setattr(f"sharelite.access.{module}.LEEWAY_SECONDS", 0)
+    with pytest.raises(Unauthenticated):
+        identify(ring, token)
+
+
+def test_a_token_that_was_accepted_is_rejected_once_its_key_is_replaced(
+    tmp_path: Path, rsa: RSAPrivateKey, monkeypatch: pytest.MonkeyPatch
+) -> None:  # P1
+    (tmp_path / "login.json").write_text(json.dumps(jwks(rsa)))
+    ring = keyring(tmp_path, {"alg": "RS256", "jwks": "login.json"})
+    token = signed({}, {"kid": jwks(rsa)["keys"][0]["kid"]}, rsa, "RS256")
+    assert identify(ring, token).user == "ada"
+    (tmp_path / "login.json").write_text(json.dumps(jwks(generate_private_key(65537, 2048))))
+    later = time.monotonic() + tokens.LIFETIME_SECONDS
+    monkeypatch.setattr("sharelite.access.tokens.time.monotonic", lambda: later)
+    with pytest.raises(Unauthenticated):
+        identify(ring, token)
+
+
 def test_clocks_can_differ_by_30_seconds(tmp_path: Path) -> None:  # P1
     ring = keyring(tmp_path)
     now = int(time.time())
