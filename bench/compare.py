@@ -15,7 +15,7 @@ import statistics
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing
 from functools import cache, partial
 from pathlib import Path
@@ -27,6 +27,7 @@ from rich.console import Console
 from rich.progress import track
 from rich.table import Table
 
+from sharelite.cli.demo_projects import CONTRACT, CONTRACT_FILE
 from sharelite.project.write_queue import GATHER_SECONDS
 from tests.support.cluster_processes import cluster_processes
 from tests.support.server_process import ROOT, RunningServer
@@ -41,6 +42,10 @@ OPERATIONS = 100
 #: The workload with one edit in flight in each of many projects, and the edits of each project in a round.
 MANY_PROJECTS = f"edit-{PROJECTS}-projects"
 EDITS = 20
+#: The workloads that create and first open projects with the demo's contract, and their projects in a round.
+CREATE = "create"
+OPEN = "open"
+NEW_PROJECTS = 4
 #: The prefix that runs a workload on a cluster of three nodes.
 CLUSTER = "cluster:"
 numbers = itertools.count(1)
@@ -120,12 +125,28 @@ def start(stack: ExitStack, folder: Path, in_cluster: bool) -> Target:
     return Target(server, [server])
 
 
-def prepare(name: str, server: RunningServer) -> Callable[[], int]:
+def prepare(name: str, server: RunningServer, rounds: int) -> Callable[[], int]:
     """Create the projects of a workload. The result runs one round and returns the number of operations."""
     if name == MANY_PROJECTS:
         projects = [common.project(server, f"{name} {number}") for number in range(PROJECTS)]
         return lambda: uvloop.run(edit_one_by_one(server, projects, EDITS))
+    if name == CREATE:
+        return lambda: len(create_sites(server, NEW_PROJECTS))
+    if name == OPEN:
+        return partial(open_sites, server, iter(create_sites(server, NEW_PROJECTS * rounds)))
     return partial(WORKLOADS[name], server, common.project(server, name))
+
+
+def create_sites(server: RunningServer, count: int) -> list[str]:
+    if server.request("GET", f"/v1/contracts/{CONTRACT}")[0] != 200:
+        server.request("PUT", f"/v1/contracts/{CONTRACT}", (ROOT / "contracts" / CONTRACT_FILE).read_bytes())
+    return [server.create(f"site {next(numbers)}", CONTRACT) for _ in range(count)]
+
+
+def open_sites(server: RunningServer, projects: Iterator[str]) -> int:
+    for project in itertools.islice(projects, NEW_PROJECTS):
+        BlockingWebSocket(server.port, project, new_client()).close()
+    return NEW_PROJECTS
 
 
 def measure(run: Callable[[], int], nodes: Sequence[RunningServer]) -> float:
@@ -138,7 +159,7 @@ def measure(run: Callable[[], int], nodes: Sequence[RunningServer]) -> float:
 
 
 def main() -> None:
-    names = [*WORKLOADS, MANY_PROJECTS]
+    names = [*WORKLOADS, MANY_PROJECTS, CREATE, OPEN]
     choices = f"{', '.join(names)}; with the prefix {CLUSTER} on three nodes"
     parser = argparse.ArgumentParser(prog="python -m bench.compare", description=__doc__.splitlines()[0])
     parser.add_argument("commit")
@@ -163,7 +184,9 @@ def main() -> None:
 
         for name in track(options.workloads or [*names, CLUSTER + MANY_PROJECTS], "measuring", transient=True):
             workload = name.removeprefix(CLUSTER)
-            runs = [(prepare(workload, server), nodes) for server, nodes in targets(name != workload)]
+            runs = [
+                (prepare(workload, server, options.rounds + 1), nodes) for server, nodes in targets(name != workload)
+            ]
             _warm_up, *rounds = [[measure(*run) for run in runs] for _ in range(options.rounds + 1)]
             low, ratio, high = statistics.quantiles([after / before for before, after in rounds])
             medians = [f"{statistics.median(times):,.0f}" for times in zip(*rounds, strict=True)]
