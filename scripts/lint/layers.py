@@ -87,7 +87,7 @@ def server_layers(sources: Sources) -> Iterator[str]:
 
 def client_layers(sources: Sources) -> Iterator[str]:
     """Imports of types and dynamic imports count too."""
-    files = r"client-js/src/.*(?<!\.d)\.ts"
+    files = r"client-js/src/.*(?<!\.d)\.tsx?"
     modules = {_client_module(path): path for path, _ in sources.matching(files)}
     imports = []
     for place, match in sources.search(files, r"\b(?:from |import |import\(\s*)'(\.[^']*)\.js'"):
@@ -165,4 +165,4 @@ def _server_module(path: str) -> str:
 
 
 def _client_module(path: str) -> str:
-    return path.removeprefix("client-js/src/").removesuffix(".ts")
+    return posixpath.splitext(path.removeprefix("client-js/src/"))[0]

@@ -17,6 +17,7 @@ import type {
 import { sameTree } from '../bindings/same.js';
 import { entryAt, writeInto, type WriteValue } from '../bindings/entry.js';
 import { draftSource, peersSource, source, statusSource, type ObservableValue } from '../bindings/source.js';
+import { isObject } from '../contract/trees-to-rows.js';
 import { defined } from '../defined.js';
 import type { Entered } from '../typed.js';
 import { fieldsAt, plainPath, type FieldNode } from './fields.js';
@@ -25,8 +26,10 @@ import { fieldsAt, plainPath, type FieldNode } from './fields.js';
 export interface Editor {
   client: string;
   user?: string;
-  /** The user's display name. */
+  /** The user's display name, or else the `name` in their presence state. */
   name?: string;
+  /** The `color` in their presence state, if it has the form `#rrggbb`. */
+  color?: string;
 }
 
 /** What a form shows for a property. */
@@ -85,6 +88,8 @@ export interface FieldOptions {
   };
   /** Replaces the default way to write, for example to write to all selected rows or to group writes. */
   write?: WriteValue;
+  /** The language of `FieldState.node`, as in `fieldsAt`. */
+  language?: string | undefined;
 }
 
 /** Binds a field to the property, object or list at a path (`text/font/size` or `text.font.size`). */
@@ -98,13 +103,13 @@ export function bindField<P = Registered, K extends string = string>(
 
 function bind(store: Store, place: string, options: FieldOptions): Field {
   const path = normalizePath(store, place);
-  const { draft, presence = defaultPresence(store), write = writeInto(store, draft) } = options;
+  const { draft, language, presence = defaultPresence(store), write = writeInto(store, draft) } = options;
   const entry = entryAt(store, path, write);
   const drafted = draftSource(draft);
   const peers = peersSource(store);
   const status = statusSource(store);
   const rejected = new RejectionErrors(store, path, () => entry.get().value);
-  let node = nodeAt(store, path);
+  let node = nodeAt(store, path, language);
   const read = (): FieldState => {
     const state = drafted.get();
     const { value: shown, errors } = entry.get();
@@ -128,11 +133,11 @@ function bind(store: Store, place: string, options: FieldOptions): Field {
     cleanup.push(
       rejected.follow(update),
       store.on('contract', () => {
-        node = nodeAt(store, path);
+        node = nodeAt(store, path, language);
         update();
       }),
     );
-    node = nodeAt(store, path);
+    node = nodeAt(store, path, language);
     return () => cleanup.forEach((one) => one());
   };
   const set = (next: Tree | undefined, options?: WriteOptions): void => {
@@ -207,20 +212,21 @@ function normalizePath(store: Store, path: string): string {
 }
 
 /** undefined if the contract has no such place. */
-export function nodeAt(store: Store, path: string): FieldNode | undefined {
+export function nodeAt(store: Store, path: string, language?: string): FieldNode | undefined {
   try {
-    return fieldsAt(store.contract.document, path);
+    return fieldsAt(store.contract.document, path, language);
   } catch {
     // A newer contract no longer has this place; the field shows that.
     return undefined;
   }
 }
 
+const MAX_NAME_LENGTH = 40;
 const NO_EDITORS: readonly Editor[] = Object.freeze([]);
 const editorCache = new WeakMap<Presence['peers'], Map<(state: Tree) => string | undefined, Map<string, Editor[]>>>();
 
 /** Who edits which field. Computed once for all fields of a page, because presence changes often. */
-function editorsIn(
+export function editorsIn(
   peers: Presence['peers'],
   field: (state: Tree) => string | undefined,
 ): ReadonlyMap<string, Editor[]> {
@@ -232,12 +238,15 @@ function editorsIn(
   byReader.set(field, byPath);
   for (const [client, { user, name, state, canEdit }] of peers) {
     const path = canEdit ? field(state) : undefined;
-    if (path !== undefined) byPath.set(path, [...(byPath.get(path) ?? []), { client, ...defined({ user, name }) }]);
+    if (path === undefined) continue;
+    const color = textIn(state, 'color')?.match(/^#[0-9a-f]{6}$/i)?.[0];
+    const shownName = name ?? (textIn(state, 'name')?.trim().slice(0, MAX_NAME_LENGTH) || undefined);
+    byPath.set(path, [...(byPath.get(path) ?? []), { client, ...defined({ user, name: shownName, color }) }]);
   }
   return byPath;
 }
 
-function defaultPresence(store: Store): NonNullable<FieldOptions['presence']> {
+export function defaultPresence(store: Store): NonNullable<FieldOptions['presence']> {
   return {
     announce: (path) => store.presence.set({ field: path }),
     field: fieldOf,
@@ -245,7 +254,10 @@ function defaultPresence(store: Store): NonNullable<FieldOptions['presence']> {
 }
 
 function fieldOf(state: Tree): string | undefined {
-  return typeof state === 'object' && state !== null && 'field' in state && typeof state.field === 'string'
-    ? state.field
-    : undefined;
+  return textIn(state, 'field');
+}
+
+function textIn(state: Tree, property: string): string | undefined {
+  const value = isObject(state) ? state[property] : undefined;
+  return typeof value === 'string' ? value : undefined;
 }

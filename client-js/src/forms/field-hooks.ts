@@ -22,21 +22,24 @@ import type { FieldNode } from './fields.js';
  */
 export function useField<T = never, K extends string = string>(
   path: PathOf<Registered, K>,
-  { presence, write }: Omit<FieldOptions, 'draft'> = {},
+  { presence, write, language }: Omit<FieldOptions, 'draft'> = {},
 ): [state: FieldState<Entered<T, Registered, K>>, field: Field<Entered<T, Registered, K>>] {
   const store = useStore();
   const { draft } = useOpenDraft();
   const field = useMemo(
-    () => bindField(store, path, { draft, ...(presence && { presence }), ...(write && { write }) }),
-    [store, path, draft, presence, write],
+    () => bindField(store, path, { draft, language, ...(presence && { presence }), ...(write && { write }) }),
+    [store, path, draft, presence, write, language],
   );
   return [useSyncExternalStore(field.follow, field.get, field.get), field] as never;
 }
 
-/** The contract's fields at a path, or undefined if it has no such place. Changes after an upgrade of the contract. */
-export function useFieldsAt<K extends string>(path: PathOf<Registered, K>): FieldNode | undefined {
+/**
+ * The contract's fields at a path, or undefined if it has no such place. Changes after an upgrade of the contract.
+ * `language`: as in `fieldsAt`.
+ */
+export function useFieldsAt<K extends string>(path: PathOf<Registered, K>, language?: string): FieldNode | undefined {
   const store = useStore();
   const contract = useContract();
   // biome-ignore lint/correctness/useExhaustiveDependencies: `nodeAt` reads the store's current contract.
-  return useMemo(() => nodeAt(store, path), [store, contract, path]);
+  return useMemo(() => nodeAt(store, path, language), [store, contract, path, language]);
 }

@@ -71,8 +71,13 @@ const LABEL_PROPERTIES = ['name', 'title', 'label'];
  */
 export function rowLabel(node: FieldNode, row: unknown): string | undefined {
   if (!isObject(row)) return undefined;
-  const values = [node.extra['x-label'] ?? LABEL_PROPERTIES].flat().map((name) => row[String(name)]);
+  const values = labelProperties(node).map((name) => row[name]);
   return values.map((value) => (typeof value === 'number' ? String(value) : text(value))).find(Boolean);
+}
+
+/** The names of the properties that `rowLabel` tries. */
+export function labelProperties(node: FieldNode): string[] {
+  return [node.extra['x-label'] ?? LABEL_PROPERTIES].flat().map(String);
 }
 
 /**
@@ -84,7 +89,8 @@ export function plainPath(document: Record<string, unknown>, path: string): stri
 
 const contractCache = new WeakMap<object, Contract>();
 
-function contractOf(document: Record<string, unknown>): Contract {
+/** The tables of a contract document. */
+export function contractOf(document: Record<string, unknown>): Contract {
   return memo(contractCache, document, () => readContract(document, ''));
 }
 

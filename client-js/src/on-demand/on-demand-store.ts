@@ -2,8 +2,8 @@
  * An ordinary store that starts without rows and loads only those that are about to be edited (SPEC N1). The console
  * uses it for projects of any size.
  */
-import type { Key, OpenOptions, Store } from '../api.js';
-import { decodeKey, decodeValue, type Json } from '../capture/wire.js';
+import type { Key, OpenOptions, Store, Value } from '../api.js';
+import { decodeKey, decodeValue, encodeValue, type Json } from '../capture/wire.js';
 import { undoManagerOf } from '../bindings/source.js';
 import { quoted } from '../capture/quote-sql.js';
 import { applyConfirmed } from '../core/apply-commits.js';
@@ -86,6 +86,13 @@ export class OnDemandStore {
   async prepareUndo(): Promise<void> {
     await this.until(() => this.store.status.pending === 0);
     await this.prepare(this.source.undoable);
+  }
+
+  /** The rows of a read-only SQL statement that runs on the server, and therefore sees the rows that are not loaded. */
+  async queryServer(sql: string, params: readonly Value[] = []): Promise<Value[][]> {
+    const statement = { sql, params: params.map((value) => encodeValue(value)) };
+    const { rows } = await this.source.read(this.store.project, [statement]);
+    return rows[0]!.map((row) => row.map(decodeValue) as Value[]);
   }
 
   private table(name: string) {

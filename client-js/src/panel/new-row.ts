@@ -1,0 +1,191 @@
+/** A row that is being entered. It is not in a draft, because a row cannot exist before it has its key. */
+import type { Key, Tree } from '../api.js';
+import { quoted } from '../capture/quote-sql.js';
+import type { Branch, Leaf, Table } from '../contract/model.js';
+import { where } from '../contract/read-statements.js';
+import { isObject } from '../contract/trees-to-rows.js';
+import type { Operation } from '../core/core-types.js';
+import { StoreError } from '../errors.js';
+import { newId } from '../lists/move.js';
+import { columnSegments } from '../paths/build-paths.js';
+import { valueAt } from '../paths/list-position.js';
+import type { ListPlace } from '../paths/place.js';
+import { sqlOf } from '../contract/contract-schema.js';
+import { defaultOf, type LayoutPart } from './layout.js';
+import { INPUT_ERROR, type PanelSession } from './panel-session.js';
+import { isKeyValue, isWithin, pathOf, valueIn, type Gesture, type Rows } from './rows.js';
+
+export class NewRow implements Rows {
+  readonly isNew = true;
+  readonly paths: readonly [string];
+  private tree: Tree = {};
+
+  constructor(
+    readonly session: PanelSession,
+    private readonly list: ListPlace,
+  ) {
+    // Keys are percent-encoded, so no row has this path.
+    this.paths = [`${list.path}/+`];
+    const { table } = list;
+    const { rules, user } = session.store.status;
+    for (const leaf of requiredLeaves(table.root))
+      if (leaf.kinds.size === 1 && leaf.kinds.has('boolean')) this.put(leaf.column.split('.'), false);
+    // A rule such as `"write": {"author": "$user"}` allows only rows that name the user.
+    for (const test of rules?.[table.name]?.write[0] ?? [])
+      if ('in' in test && test.in.length === 1 && test.in[0] === user) this.put(test.column.split('.'), user!);
+  }
+
+  get table(): Table {
+    return this.list.table;
+  }
+
+  /** Whether the row can be inserted without any input. */
+  get isComplete(): boolean {
+    const { table } = this.list;
+    const isKnown = (leaf: Leaf): boolean =>
+      leaf === generatedKey(table) || leaf.column === table.order || valueAt(this.tree, leaf.column) !== undefined;
+    const keys = table.root.leaves.filter(({ column }) => table.own.includes(column));
+    return (
+      [...keys, ...requiredLeaves(table.root)].every(isKnown) && table.children.every((list) => !list.table.minimum)
+    );
+  }
+
+  values(part: LayoutPart): (Tree | undefined)[] {
+    const value = valueIn(this.tree, part.names);
+    if (part.kind !== 'property') return [value];
+    return [value === undefined ? defaultOf(part) : (value ?? part.leaf.default ?? null)];
+  }
+
+  canWrite(): boolean {
+    return !this.session.readOnly;
+  }
+
+  begin(part: LayoutPart): Gesture {
+    const path = pathOf(this, part);
+    const before = valueIn(this.tree, part.names);
+    const [shown] = this.values(part);
+    const restore = (): void => this.session.run(path, () => this.put(part.names, before));
+    return {
+      set: (update) =>
+        this.session.run(path, () => {
+          const value = update(shown);
+          this.session.setProblem(path, undefined);
+          this.put(part.names, value ?? (part.kind === 'property' && part.leaf.nullable ? null : undefined));
+        }),
+      restore,
+      cancel: restore,
+      end: () => undefined,
+    };
+  }
+
+  /** Returns the path of the row. Rejects with StoreError, and shows its errors at their fields. */
+  async insert(): Promise<string> {
+    const { session, list } = this;
+    const problems = [...session.problems].filter(([path]) => isWithin(path, this.paths[0]));
+    const unwritten = problems.find(([, { code }]) => code === INPUT_ERROR)?.[1];
+    if (unwritten) throw new StoreError(INPUT_ERROR, unwritten.message);
+    this.clearProblems();
+    const key = generatedKey(list.table);
+    const tree =
+      key && (valueAt(this.tree, key.column) ?? '') === ''
+        ? withValue(this.tree, key.column.split('.'), await this.newKey(key))
+        : this.tree;
+    await session.options.onDemand?.prepare(insertsOf(list.table, list.parent, tree));
+    let path = '';
+    try {
+      session.transact((t) => {
+        path = t.insert(list.path, tree as never);
+      });
+    } catch (error) {
+      if (error instanceof StoreError) this.showErrors(error);
+      throw error;
+    }
+    return path;
+  }
+
+  clearProblems(): void {
+    for (const path of this.session.problems.keys())
+      if (isWithin(path, this.paths[0])) this.session.setProblem(path, undefined);
+  }
+
+  private showErrors({ code, errors }: StoreError): void {
+    const { table } = this.list;
+    for (const { message, pointer, table: name } of errors) {
+      const leaf = table.root.leaves.find(({ column }) => pointer === `/${column.replaceAll('.', '/')}`);
+      if (leaf && (name ?? table.name) === table.name)
+        this.session.setProblem([...this.paths, ...columnSegments(leaf.column)].join('/'), { code, message });
+    }
+  }
+
+  private async newKey(leaf: Leaf): Promise<Tree> {
+    if (leaf.type !== 'INTEGER') return KEY_GENERATORS.get(leaf.schema.format)!();
+    const { table, parent } = this.list;
+    const sql = `SELECT coalesce(max(${quoted(leaf.column)}), 0) + 1 AS next FROM ${quoted(table.name)} WHERE ${where(table, parent.length)}`;
+    // The server does not know the rows of a draft.
+    const [[stored] = []] = await this.session.query(sql, parent);
+    const [local] = await this.session.store.query(sql, parent);
+    return Math.max(Number(local!.next), Number(stored));
+  }
+
+  private put(names: readonly string[], value: Tree | undefined): void {
+    this.tree = withValue(this.tree, names, value);
+  }
+}
+
+function withValue(tree: Tree | undefined, [name, ...rest]: readonly string[], value: Tree | undefined): Tree {
+  const { [name!]: old, ...others } = isObject(tree) ? tree : ({} as Record<string, Tree>);
+  const inner = rest.length > 0 ? withValue(old, rest, value) : value;
+  const isEmpty = inner === undefined || (rest.length > 0 && Object.keys(inner!).length === 0);
+  return isEmpty ? others : { ...others, [name!]: inner };
+}
+
+/** The properties that every row needs and that have no default. */
+function requiredLeaves({ properties }: Branch): Leaf[] {
+  return [...properties.values()].flatMap((node) => {
+    if (node.kind === 'branch') return node.sparse ? [] : requiredLeaves(node);
+    return node.kind === 'leaf' && node.required && !node.nullable && node.default === undefined ? [node] : [];
+  });
+}
+
+/** The key property, if the panel can choose its value. No random text is a date or an e-mail address. */
+export function generatedKey({ own, root }: Table): Leaf | undefined {
+  const leaf = own.length === 1 ? root.leaves.find(({ column }) => column === own[0]) : undefined;
+  if (leaf === undefined || sqlOf(leaf.schema).references) return undefined;
+  return leaf.type === 'INTEGER' || KEY_GENERATORS.has(leaf.schema.format) ? leaf : undefined;
+}
+
+/** By `format`, as in server/transfer/new_keys.py. */
+const KEY_GENERATORS = new Map<unknown, () => string>([
+  [undefined, newId],
+  ['uuid', newUuid],
+  ['uuid4', newUuid],
+  ['guid', newUuid],
+  ['nanoid', () => newId().slice(0, 21)],
+]);
+
+/** Version 4 (RFC 9562 section 5.4). Pages that are served without TLS have no `crypto.randomUUID`. */
+function newUuid(): string {
+  const bytes = crypto.getRandomValues(new Uint8Array(16));
+  bytes[6] = (bytes[6]! & 0x0f) | 0x40;
+  bytes[8] = (bytes[8]! & 0x3f) | 0x80;
+  const digits = Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
+  return digits.replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
+}
+
+/** The inserts of a row and its nested lists, for `OnDemandStore.prepare`. The tree need not be valid. */
+function insertsOf(table: Table, parent: Key, tree: Tree): Operation[] {
+  const cells = Object.fromEntries(
+    table.root.leaves.flatMap(({ column }) => {
+      const value = valueAt(tree, column);
+      return isKeyValue(value) ? [[column, value] as const] : [];
+    }),
+  );
+  const key = [...parent, ...table.own.map((column) => cells[column] ?? null)];
+  return [
+    ['i', table.name, key, cells],
+    ...table.children.flatMap(({ table: child }) => {
+      const items = valueAt(tree, child.name.slice(table.name.length + 1));
+      return Array.isArray(items) ? items.flatMap((item) => insertsOf(child, key, item)) : [];
+    }),
+  ];
+}
