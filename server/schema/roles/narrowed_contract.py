@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple
 
@@ -198,7 +198,7 @@ class _DocumentWriter:
             for name, table in self._tables.items()
             if table.parent is None
         }
-        notes = _notes(source, not self._hides)
+        notes = _notes(source, properties if self._hides else None)
         while self._to_copy:  # not by recursion, because chains of references can be long
             pointer = self._to_copy.pop()
             self._definitions[self._names[pointer]] = self._counted(self._copy(self._source.at(pointer)))
@@ -213,7 +213,7 @@ class _DocumentWriter:
             return rows | options
         schema, where = self._resolver.resolve(written, location)
         items = self._placed(rows, real.location != join(where, "items"))
-        notes = self._counted(_notes(schema, table.root is real) | options)
+        notes = self._counted(_notes(schema, None if table.root is real else table.root.members) | options)
         return self._placed({**notes, "type": "array", "items": items}, where != location)
 
     def _object(self, table: Table, group: ObjectLayout, real: ObjectLayout) -> Schema:
@@ -233,7 +233,9 @@ class _DocumentWriter:
                 schema |= {"x-sql": {"renamedFrom": list(member.former_names)}} if member.former_names else {}
             properties[name] = self._placed(schema, member.location != location)
         conditions = {name: value for name, value in group.schema.items() if name in CROSS_PROPERTY_KEYWORDS}
-        schema = _notes(group.schema, group is real) | self._condition(conditions, group, real)
+        schema = _notes(group.schema, None if group is real else group.members) | self._condition(
+            conditions, group, real
+        )
         if required := [name for name in group.schema.get("required", ()) if name in group.members]:
             schema["required"] = required
         return {**self._counted(schema), "type": group.schema["type"], "properties": properties}
@@ -314,10 +316,25 @@ class _DocumentWriter:
         return schema
 
 
-def _notes(schema: Schema, is_whole: bool) -> Schema:
-    """The annotations of an object or a list. Those that may list its properties stay only if it hides none."""
-    others = [name for name in schema if name == "description" or name.startswith("x-")] if is_whole else []
-    return {name: schema[name] for name in (*_LABELS, *others) if name in schema and name not in ("x-sql", "x-access")}
+def _notes(schema: Schema, visible: Container[str] | None) -> Schema:
+    """The annotations of an object or a list. `visible`: its remaining properties, if it hides any. Then annotations
+    that may list properties are left out, except the visible part of `x-label`."""
+    if visible is None:
+        names = [name for name in schema if name in (*_LABELS, "description") or name.startswith("x-")]
+        return {name: schema[name] for name in names if name not in ("x-sql", "x-access")}
+    notes = _labels(schema, visible)
+    if isinstance(translations := schema.get("x-i18n"), dict):
+        notes["x-i18n"] = {tag: _labels(each, visible) for tag, each in translations.items() if isinstance(each, dict)}
+    return notes
+
+
+def _labels(schema: Schema, visible: Container[str]) -> Schema:
+    labels = {name: schema[name] for name in _LABELS if name in schema}
+    given = schema.get("x-label")
+    names = given if isinstance(given, list) else [given]
+    if kept := [name for name in names if isinstance(name, str) and name in visible]:
+        labels["x-label"] = kept
+    return labels
 
 
 def _own_reference(table: Table, column: Column) -> ForeignKey | None:

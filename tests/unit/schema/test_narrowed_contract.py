@@ -208,3 +208,13 @@ def test_changes_of_the_contract_name_only_what_is_visible_now() -> None:  # P32
         ),
         NameChanges(columns={"element": {"level": "storey", "storey": None, "code": None}}),
     ]
+
+
+def test_a_table_that_hides_a_property_keeps_its_other_labels() -> None:  # P33
+    chinese = {"title": "节点", "description": "secret", "x-label": ["secret", "name"], "x-order": ["secret"]}
+    items = {"type": "object", "properties": {"id": TEXT, "name": TEXT, "secret": TEXT}, "x-label": "secret"}
+    nodes = {"type": "array", "x-i18n": {"zh": chinese}, "items": items | {"x-i18n": {"zh": chinese}}}
+    contract = Contract.parse({"type": "object", "properties": {"node": nodes}})
+    narrowed = narrow_contract(scope_of(contract, {"node": {"read": True, "hide": ["secret"]}}))
+    assert "secret" not in narrowed.text
+    assert narrowed.document["properties"]["node"]["items"]["x-i18n"] == {"zh": {"title": "节点", "x-label": ["name"]}}
