@@ -90,9 +90,15 @@ export class SchemaValidator {
     if ($ref !== undefined)
       this.validate(this.document.at(decodeURIComponent(($ref as string).slice(1))), value, at, found);
     for (const schema of (allOf ?? []) as unknown[]) this.validate(schema, value, at, found);
-    if (anyOf !== undefined && fits(anyOf) === 0) report('it fits none of the alternatives');
+    const reportUnion = (alternatives: unknown, otherwise: string): void => {
+      // Labelled choices get the error of an `enum`, which the schema may have as well.
+      const choices = (alternatives as Schema[]).map((alternative) => alternative.const);
+      const message = (!choices.includes(undefined) && VALUE_KEYWORDS.enum!(value, choices as never)) || otherwise;
+      if (found.at(-1)?.message !== message || found.at(-1)?.pointer !== at) report(message);
+    };
+    if (anyOf !== undefined && fits(anyOf) === 0) reportUnion(anyOf, 'it fits none of the alternatives');
     const count = oneOf === undefined ? 1 : fits(oneOf);
-    if (count !== 1) report(`it fits ${count} of the alternatives, not one`);
+    if (count !== 1) reportUnion(oneOf, `it fits ${count} of the alternatives, not one`);
     if (not !== undefined && this.fits(not, value)) report('this value is not allowed');
     if (when !== undefined) this.validate(this.fits(when, value) ? then : otherwise, value, at, found);
   }

@@ -174,11 +174,26 @@ class _EngineSchema:
             else:
                 copy[name] = value
         for name in schema.keys() & UNION_KEYWORDS:
+            if (choices := _choices(copy[name])) is not None and canonical(copy.get("enum", choices)) == canonical(
+                choices
+            ):
+                # The error of an `enum` lists the values.
+                copy["enum"] = choices
+                del copy[name]
+                continue
             for number, condition in tag_conditions(self._document, schema, name).items():
                 copy[name][number] = {"if": condition, "then": copy[name][number], "else": False}
         if (tag := discriminator_of(schema)) is not None:
             copy["required"] = list(dict.fromkeys([*schema.get("required", ()), tag]))
         return copy
+
+
+def _choices(alternatives: list[Any]) -> list[Any] | None:
+    """The values of a union of nothing but different constants, which is how a contract labels its choices."""
+    if not all(isinstance(each, dict) and each.keys() == {"const"} for each in alternatives):
+        return None
+    values = [each["const"] for each in alternatives]
+    return values if len(set(map(canonical, values))) == len(values) else None
 
 
 def _call(schema: str, document: str, method: Callable[..., T], *arguments: Any) -> tuple[T, float]:

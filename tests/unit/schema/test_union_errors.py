@@ -49,3 +49,14 @@ class Scene(BaseModel):
 def test_the_errors_are_those_of_the_alternative_with_the_tag(row: dict[str, Any], pointer: str) -> None:  # M14
     rules = Contract.parse(Scene.model_json_schema()).tables["item"].rules
     assert [error.pointer for error in rules.check({"id": "a", **row}, None)] == [pointer]
+
+
+@pytest.mark.parametrize("typed", [{"type": "string"}, {}])
+def test_labelled_choices_have_the_error_of_an_enum(typed: dict[str, str]) -> None:  # M14
+    def messages(kind: dict[str, Any]) -> list[str]:
+        items = {"type": "object", "properties": {"id": {"type": "string"}, "kind": typed | kind}}
+        contract = Contract.parse({"type": "object", "properties": {"item": {"type": "array", "items": items}}})
+        return [error.message for error in contract.tables["item"].rules.check({"id": "a", "kind": "cone"}, None)]
+
+    [message] = messages({"oneOf": [{"const": "box", "title": "Box"}, {"const": "ball", "title": "Ball"}]})
+    assert [message] == messages({"enum": ["box", "ball"]})
