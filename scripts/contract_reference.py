@@ -28,6 +28,12 @@ SECTIONS = (
         ROWS,
         words.CONDITION_KEYWORDS,
     ),
+    (
+        "Forms",
+        "The [property panel](property-panel.md) and `fieldsAt` read these.",
+        PROPERTIES,
+        words.FORM_KEYWORDS,
+    ),
     ("The whole contract", "At the top of the file.", "", words.TOP_KEYWORDS),
     ("`x-sql` of a table", '`"x-sql": {...}` beside `type` and `items`.', TABLE, words.TABLE_OPTIONS),
     ("`x-sql` of a property", "", PROPERTIES, words.PROPERTY_OPTIONS),

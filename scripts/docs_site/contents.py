@@ -25,6 +25,7 @@ NAVIGATION = {
         "client-js/GUIDE.md": ("Build an editor", "构建编辑器"),
         "client-js/README.md": ("Browser client", "浏览器客户端"),
         "docs/devtools.md": ("Inspector", "调试面板"),
+        "docs/property-panel.md": ("The property panel", "属性面板"),
         "docs/shared-text.md": ("Shared text", "协同文本"),
         "docs/files.md": ("Files", "文件"),
         "docs/models.md": ("Pydantic and Zod", "Pydantic 与 Zod"),

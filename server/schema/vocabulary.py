@@ -142,6 +142,32 @@ CONDITION_KEYWORDS: Keywords = {
     ),
     "not": Keyword('"not": {"required": ["size", "color"]}', "This schema must not match."),
 }
+#: The server does not check these, and passes them on like any keyword that begins with `x-`.
+FORM_KEYWORDS: Keywords = {
+    "oneOf": Keyword(
+        '"color": {"type": "string", "oneOf": [{"const": "r", "title": "Red"}, {"const": "b", "title": "Blue"}]}',
+        "With a `const` in each alternative: like `enum`, with a label for each choice.",
+    ),
+    "x-i18n": Keyword(
+        '"size": {"type": "number", "title": "Size", "x-i18n": {"de": {"title": "Größe"}}}',
+        "By language, replacements for `title`, `description`, `x-label` and `x-unit`. Also in a choice of `oneOf`.",
+    ),
+    "x-unit": Keyword('"size": {"type": "number", "x-unit": "m"}', "The unit that is shown beside a number."),
+    "x-step": Keyword(
+        '"size": {"type": "number", "x-step": 0.1}',
+        "The step of sliders and arrow keys. Unlike with `multipleOf`, values in between are valid.",
+    ),
+    "x-label": Keyword(
+        '"stops": {"type": "array", "items": {"type": "object", "x-label": ["town"], '
+        '"properties": {"town": {"type": "string"}}}}',
+        "In `items`, or in an object at the top: the properties that name a row. The first that has a value is shown. "
+        "Default: `name`, `title`, `label`.",
+    ),
+    "x-component": Keyword(
+        '"name": {"type": "string", "x-component": "textarea"}',
+        "Chooses the input: `text`, `textarea`, `number`, `slider`, `color`, `hidden` for none, or one of your own.",
+    ),
+}
 TOP_KEYWORDS: Keywords = {
     "$defs": Keyword('"$defs": {"name": {"type": "string", "maxLength": 80}}', "Schemas for `$ref`, by name."),
     "$schema": Keyword('"$schema": "https://json-schema.org/draft/2020-12/schema"', "The only supported version."),
