@@ -6,7 +6,7 @@ import type { Tree } from '../api.js';
 import { isObject } from '../capture/wire.js';
 import type { Contract, Leaf, Node, Table } from '../contract/model.js';
 import { readContract } from '../contract/read-contract.js';
-import { sqlOf, type Schema } from '../contract/contract-schema.js';
+import { sqlOf, typesOf, type Schema } from '../contract/contract-schema.js';
 import { listedValues, unionKeyword } from '../contract/unions.js';
 import { parsePath } from '../paths/place.js';
 import { memo } from '../memo.js';
@@ -50,6 +50,10 @@ export interface FieldNode {
   key?: readonly string[];
   /** For a list: what one item is called, such as "Point" in the list "Points". */
   itemTitle?: string;
+  /** For a list whose items can be moved: the property that stores their order. */
+  order?: string;
+  /** For an array of always 2, 3 or 4 numbers: its length. */
+  dimensions?: number;
 }
 
 /**
@@ -113,11 +117,11 @@ function objectNode(
   return { ...labelsOf(name, schema, language), kind: 'object', required, fields };
 }
 
-function listNode(name: string, { schema, root, own }: Table, language: string): FieldNode {
+function listNode(name: string, { schema, root, own, order }: Table, language: string): FieldNode {
   const item = objectNode(name, root.schema, root.properties, false, language);
   const { title, description } = translate(schema, language);
   const labels = omitUndefined({ title: text(title), description: text(description) });
-  return { ...item, ...labels, kind: 'list', key: own, itemTitle: item.title };
+  return { ...item, ...labels, kind: 'list', key: own, itemTitle: item.title, ...omitUndefined({ order }) };
 }
 
 const KINDS: Record<string, FieldNode['kind']> = {
@@ -146,6 +150,7 @@ function leafNode(leaf: Leaf, language: string): FieldNode {
       maximum: number('maximum') ?? number('exclusiveMaximum'),
       step: number('multipleOf') ?? (kind === 'integer' ? 1 : undefined),
       maxLength: number('maxLength'),
+      dimensions: dimensionsOf(schema),
       references: text(sqlOf(schema).references),
       choices: choicesOf(schema, language),
       format: text(schema.format),
@@ -155,6 +160,14 @@ function leafNode(leaf: Leaf, language: string): FieldNode {
     required: leaf.required && !leaf.nullable,
     fields: [],
   };
+}
+
+function dimensionsOf({ prefixItems, items, minItems, maxItems }: Schema): number | undefined {
+  const isTuple = Array.isArray(prefixItems);
+  const length = isTuple && items === false ? prefixItems.length : minItems === maxItems ? Number(maxItems) : 0;
+  const schemas = isTuple && prefixItems.length === length ? prefixItems : [items];
+  const isNumeric = schemas.every((schema) => isObject(schema) && /^(number|integer)$/.test(typesOf(schema).join()));
+  return isNumeric && length >= 2 && length <= 4 ? length : undefined;
 }
 
 function choicesOf(schema: Schema, language: string): FieldChoice[] | undefined {

@@ -1,27 +1,12 @@
 /** Decides from the contract which properties the panel shows, in which order and with which input. */
 import type { Tree } from '../api.js';
 import { isObject } from '../capture/wire.js';
-import { leafOf, sqlOf, typesOf, type Schema } from '../contract/contract-schema.js';
+import { leafOf, sqlOf } from '../contract/contract-schema.js';
 import type { Branch, Leaf, Node, Table } from '../contract/model.js';
 import { attempt } from '../errors.js';
 import { contractOf, fieldsAt, type FieldNode } from '../forms/fields.js';
+import { componentOf, inputOf, type InputKind } from '../forms/input-kind.js';
 import { encodeName, parsePath, type Place } from '../paths/place.js';
-
-export type InputKind =
-  | 'text'
-  | 'textarea'
-  | 'date'
-  | 'number'
-  | 'slider'
-  | 'switch'
-  | 'color'
-  | 'choice'
-  | 'reference'
-  | 'numbers'
-  | 'file'
-  | 'bytes'
-  | 'sharedText'
-  | 'json';
 
 interface Part {
   node: FieldNode;
@@ -102,7 +87,7 @@ export function layoutOf(place: Place, { document, language, hide }: LayoutOptio
         kind: 'property',
         leaf: model,
         isKey,
-        input: isReference ? 'reference' : inputOf(part.node, model),
+        input: isReference ? 'reference' : leafInput(part.node, model),
       };
     }
     const parts = partsOf(model, part.node, part.names);
@@ -120,6 +105,12 @@ export function jsonProperty({ table: _, ...list }: NestedList): Property {
   return { ...list, node: { ...list.node, required: true }, kind: 'property', input: 'json', leaf, isKey: false };
 }
 
+/** A property that allows several types of scalars is typed without JSON's quotes. */
+function leafInput(node: FieldNode, { form }: Leaf): InputKind {
+  const input = inputOf(node);
+  return input === 'json' && form !== 'json' ? 'text' : input;
+}
+
 function isField(part: LayoutPart): part is Property | Vector {
   return part.kind === 'property' || part.kind === 'vector';
 }
@@ -131,51 +122,6 @@ export function propertiesIn(part: LayoutPart): Property[] {
 
 function isAxis(part: LayoutPart): part is Property {
   return part.kind === 'property' && /^[xyzw]$/.test(part.node.name) && /^(number|slider)$/.test(part.input);
-}
-
-export function componentOf({ extra }: FieldNode): string {
-  return String(extra['x-component'] ?? '').toLowerCase();
-}
-
-/** A slider with more steps cannot reach most of its values. */
-const MAX_SLIDER_STEPS = 2000;
-const MIN_TEXTAREA_LENGTH = 500;
-
-function inputOf(node: FieldNode, leaf: Leaf): InputKind {
-  const component = componentOf(node);
-  if (node.sharedText) return 'sharedText';
-  if (node.format === 'asset') return 'file';
-  if (node.kind === 'boolean') return 'switch';
-  if (node.choices) return 'choice';
-  if (node.kind === 'bytes') return 'bytes';
-  if (node.kind === 'number' || node.kind === 'integer') {
-    const steps = ((node.maximum ?? Infinity) - (node.minimum ?? -Infinity)) / (stepOf(node) ?? 1);
-    const isSlider = component === 'slider' ? steps < Infinity : component !== 'number' && steps <= MAX_SLIDER_STEPS;
-    return isSlider && steps > 0 ? 'slider' : 'number';
-  }
-  if (leaf.form === 'json') return vectorLength(leaf.schema) ? 'numbers' : 'json';
-  if (node.format === 'color' || component === 'color') return 'color';
-  if (node.format === 'date') return 'date';
-  const isLong = component !== 'text' && (node.maxLength ?? 0) >= MIN_TEXTAREA_LENGTH;
-  return component === 'textarea' || isLong ? 'textarea' : 'text';
-}
-
-export function stepOf({ extra, step }: FieldNode): number | undefined {
-  const preferred = extra['x-step'];
-  return typeof preferred === 'number' && preferred > 0 ? preferred : step;
-}
-
-export function unitOf({ extra }: FieldNode): string | undefined {
-  return typeof extra['x-unit'] === 'string' ? extra['x-unit'] : undefined;
-}
-
-/** The length of an array of always 2, 3 or 4 numbers. */
-export function vectorLength({ prefixItems, items, minItems, maxItems }: Schema): number | undefined {
-  const isTuple = Array.isArray(prefixItems);
-  const length = isTuple && items === false ? prefixItems.length : minItems === maxItems ? Number(maxItems) : 0;
-  const schemas = isTuple && prefixItems.length === length ? prefixItems : [items];
-  const isNumeric = schemas.every((schema) => isObject(schema) && /^(number|integer)$/.test(typesOf(schema).join()));
-  return isNumeric && length >= 2 && length <= 4 ? length : undefined;
 }
 
 export interface Reference {

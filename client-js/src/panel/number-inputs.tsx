@@ -5,7 +5,8 @@ import { useCallback, useEffect, useRef, type CSSProperties, type KeyboardEvent,
 import type { Tree } from '../api.js';
 import { numberOf } from '../bindings/entry.js';
 import type { FieldNode } from '../forms/fields.js';
-import { canReset, defaultOf, stepOf, unitOf, vectorLength } from './layout.js';
+import { stepOf, unitOf } from '../forms/input-kind.js';
+import { canReset, defaultOf } from './layout.js';
 import { useLive, usePanel } from './panel-context.js';
 import type { PanelTexts } from './panel-texts.js';
 import type { Update } from './rows.js';
@@ -142,7 +143,7 @@ export function useChangeEvent(listener: () => void) {
 /** An array of 2 to 4 numbers. Editing one of them keeps the others of each selected row. */
 export function NumbersInput(input: InputProps): ReactElement {
   const { rows, property, state, attributes } = input;
-  const length = vectorLength(property.leaf.schema)!;
+  const length = property.node.dimensions!;
   const itemsOf = (value: Tree | undefined): Tree[] =>
     [value, defaultOf(property)].find(Array.isArray) ?? Array.from({ length }, () => 0);
   const components = useLive(() =>
