@@ -28,6 +28,7 @@ NAVIGATION = {
         "docs/property-panel.md": ("The property panel", "属性面板"),
         "docs/shared-text.md": ("Shared text", "协同文本"),
         "docs/files.md": ("Files", "文件"),
+        "docs/formily.md": ("Formily", "Formily"),
         "docs/models.md": ("Pydantic and Zod", "Pydantic 与 Zod"),
         "docs/changing-the-contract.md": ("Changing the contract", "修改数据契约"),
         "docs/login.md": ("Your own login", "接入登录系统"),

@@ -4,29 +4,48 @@
  */
 import {
   createForm,
+  isDataField,
+  isField,
   onFieldChange,
+  onFieldInit,
   onFieldInputValueChange,
-  onFieldMount,
   onFieldValueChange,
+  type DataField,
   type Form,
+  type FormPatternTypes,
   type GeneralField,
 } from '@formily/core';
-import type { Conflict, Draft, DraftOptions, ValidationError, Sent, Store, Tree, WriteOptions } from '../api.js';
-import { holdsNumbers, numberOf } from '../bindings/entry.js';
+import type {
+  Conflict,
+  Draft,
+  DraftOptions,
+  Rejection,
+  Sent,
+  Store,
+  Tree,
+  Unsubscribe,
+  ValidationError,
+  WriteOptions,
+} from '../api.js';
 import { sameTree } from '../bindings/same.js';
-import { draftSource } from '../bindings/source.js';
-import { StoreError, invalid } from '../errors.js';
-import { isPlain } from '../contract/canonical.js';
-import { nodeAt } from '../forms/bind-field.js';
-import { fieldsAt, plainPath, type FieldNode } from '../forms/fields.js';
-import { addressOf, pathOf } from './places.js';
+import { defined } from '../defined.js';
+import { StoreError, attempt, invalid } from '../errors.js';
+import { defaultPresence, editorsIn, type Editor } from '../forms/bind-field.js';
+import { plainPath } from '../forms/fields.js';
+import { copy, treeOf } from './form-values.js';
+import { textsOf } from './language.js';
+import { addressOf, childOf, itemOf, keysOf, placeOf, rowFields, type FormPlace } from './places.js';
 
-/** The `data` of a formily field. */
+/** The `data` of a formily field that shows a property of the contract. */
 export interface FieldData {
+  /** The path of the property. undefined in a list item that is not stored yet. */
+  path: string | undefined;
+  /** The draft that collects the input. */
+  draft: Draft | undefined;
   /** Set if another user has changed the property since the draft did. */
-  conflict?: { theirs: Tree | undefined; mine: Tree | undefined; by?: string; byName?: string };
+  conflict: Conflict | undefined;
   /** Other users whose focus is on this field. */
-  editors: { client: string; user?: string }[];
+  editors: readonly Editor[];
 }
 
 /** Options of `bindForm`. */
@@ -40,145 +59,219 @@ export interface FormOptions extends DraftOptions {
 /** A formily form that is bound to a row (`bindForm`). */
 export interface BoundForm {
   readonly form: Form;
+  /** The open draft; readers have none. After it is saved or cancelled, the form continues with a new one. */
   readonly draft: Draft | undefined;
-  /** Sends the changes as one mutation. Throws StoreError if they are invalid; the errors appear at their fields. */
+  /**
+   * Sends the changes as one mutation. Throws StoreError if they are invalid; the errors appear at their fields. If the
+   * server rejects them, they return to the form, unless it has new changes by then.
+   */
   save(options?: WriteOptions): Sent | undefined;
   /** Discards all changes. */
   cancel(): void;
   /** Resolves the conflict of a field. */
   resolve(address: string, which: 'mine' | 'theirs'): void;
-  /** Unbinds the form and cancels its draft, unless the draft has a name. */
+  /** Unbinds the form and cancels its draft, unless the draft has a name and changes. */
   close(): void;
 }
 
+/** Binds a form to the row at a path, until you close it. Errors are in the language of the page (`<html lang>`). */
 export function bindForm(store: Store, row: string, options: FormOptions = {}): BoundForm {
-  const bound = new FormBinding(store, row, options);
-  bound.start();
-  return bound;
+  return new FormBinding(store, row, options);
+}
+
+/** Tells our feedback from that of the application's validators. */
+const FEEDBACK = 'ContractError';
+
+/** What all fields show, read once for an update of many. */
+interface Snapshot {
+  conflicts: readonly Conflict[];
+  errors: readonly { address: string | undefined; error: ValidationError }[];
 }
 
 class FormBinding implements BoundForm {
   readonly form: Form;
-  readonly draft: Draft | undefined;
-  private cleanup: (() => void)[] = [];
-  private errors = new Map<string, string[]>();
-  /**
-   * Errors by address for inputs that cannot be converted to the property's type. These values exist only in the form.
-   */
-  private readonly inputErrors = new Map<string, string>();
-  private readonly sentIds = new Set<string>();
-  private cachedNode: { document: unknown; node: FieldNode } | undefined;
+  draft: Draft | undefined;
+  private readonly id = Symbol('sharelite');
+  private readonly cleanup: Unsubscribe[];
+  private unfollowDraft: Unsubscribe | undefined;
+  private row: FormPlace;
+  /** The row as the form last showed it. */
+  private stored: Tree | undefined;
+  /** By address, why an input cannot be written. These values exist only in the form. */
+  private readonly inputErrors = new Map<string, ValidationError>();
+  /** The server's errors, until the next input. */
+  private serverErrors: readonly ValidationError[] = [];
   /** True while a value from the store is set in the form, so that it is not written back. */
   private isSyncing = false;
-  private role: string | undefined;
-  /** Whether the fields were last locked by rules. undefined until they are first locked. */
-  private hadRules: boolean | undefined;
-  /** Address of the field whose text is being stored as a number. It keeps showing the text. */
+  /** Address of the field whose input is being stored. It keeps showing what the user typed. */
   private typingAddress: string | undefined;
-  /** Addresses of read-only fields. */
-  private readonly locked = new Set<string>();
-  /** Path of the focused field. */
-  private focusedPath: string | undefined;
-  private readonly id = Symbol('sharelite');
-  /** The normalized path, as in changes, conflicts and validation errors. */
-  private readonly row: string;
+  private focusedField: GeneralField | undefined;
+  /** The patterns that the user's rights have given to fields. */
+  private readonly patterns = new WeakMap<GeneralField, FormPatternTypes | undefined>();
 
   constructor(
     private readonly store: Store,
     row: string,
-    { draft = true, form = createForm(), name }: FormOptions,
+    private readonly options: FormOptions,
   ) {
+    const { form = createForm() } = options;
+    const path = plainPath(store.contract.document, row);
     this.form = form;
-    this.row = plainPath(store.contract.document, row);
-    const existing = name === undefined ? undefined : store.drafts.find((one) => one.name === name);
-    this.draft = draft ? (existing ?? store.draft(this.row, name === undefined ? {} : { name })) : undefined;
-  }
-
-  start(): void {
-    const { form, store, row } = this;
+    this.row = { path, address: '', node: rowFields(store.contract.document, path) };
+    this.openDraft();
     this.loadValues();
-    this.applyRights();
     form.addEffects(this.id, () => {
+      onFieldInit('*', (field) => this.updateField(field, this.snapshot()));
       onFieldInputValueChange('*', (field) => this.write(field));
       onFieldValueChange('*', (field) => this.isSyncing || this.write(field));
-      onFieldChange('*', ['active'], (field) =>
-        this.focus(this.path(field.address.toString()), (field as { active?: boolean }).active === true),
-      );
-      onFieldMount('*', (field) => this.updateField(field));
+      onFieldChange('*', ['active'], (field) => this.onFocusChanged(field));
     });
-    const drafted = draftSource(this.draft);
     this.cleanup = [
-      store.subscribe(row, (value, { paths }) => this.onRowChanged(value, paths)),
+      store.subscribe(path, () => this.onRowChanged()),
       store.presence.subscribe(() => this.updateFields()),
-      store.on('status', () => this.applyRights()),
-      store.on('rejected', ({ id, rejection }) => {
-        if (this.draft === undefined && this.sentIds.delete(id.join())) this.showErrors(rejection.errors);
-      }),
-      drafted.follow(() => this.showErrors(drafted.get().errors)),
+      store.on('contract', () => this.onContractChanged()),
+      this.followRights(),
     ];
-    this.showErrors(drafted.get().errors);
   }
 
   save(options?: WriteOptions): Sent | undefined {
-    for (const [address, message] of this.inputErrors) throw invalid(message, { path: this.path(address) });
-    return this.draft?.save(options);
+    for (const { code = 'invalid', ...error } of this.inputErrors.values())
+      throw new StoreError(code, error.message, [error]);
+    for (const { code, path = '', messages = [] } of this.form.errors) {
+      const place = this.place(String(path));
+      if (code !== FEEDBACK) throw invalid(String(messages[0]), place && { path: place.path });
+    }
+    const { draft } = this;
+    const sent = draft?.save(options);
+    this.serverErrors = [];
+    this.updateFields();
+    void sent?.confirmed.then((outcome) => outcome.kind === 'rejected' && this.reopen(draft!, outcome.rejection));
+    return sent;
   }
 
   cancel(): void {
     this.draft?.cancel();
     this.inputErrors.clear();
+    this.serverErrors = [];
     this.loadValues();
+    this.updateFields();
   }
 
   resolve(address: string, which: 'mine' | 'theirs'): void {
-    this.draft?.resolve(this.path(address), which);
+    const place = this.place(address);
+    if (place !== undefined) this.draft?.resolve(place.path, which);
   }
 
   close(): void {
     this.form.removeEffects(this.id);
-    for (const unsubscribe of this.cleanup) unsubscribe();
-    if (this.draft?.name === undefined) this.draft?.cancel();
+    for (const unsubscribe of this.cleanup.splice(0)) unsubscribe();
+    this.unfollowDraft?.();
+    if (this.focusedField !== undefined) defaultPresence(this.store).announce(null);
+    if (this.draft?.name === undefined || this.draft.changes.length === 0) this.draft?.cancel();
   }
 
-  /** Publishes the focused field. Fields that never had the focus publish nothing. */
-  private focus(path: string, active: boolean): void {
-    if (active === (this.focusedPath === path)) return;
-    this.focusedPath = active ? path : undefined;
-    this.store.presence.set({ field: this.focusedPath ?? null });
+  /** Readers cannot have a draft. They get one when their role changes. */
+  private openDraft(): void {
+    const { store } = this;
+    const { draft = true, name } = this.options;
+    if (!draft || this.draft?.state === 'open' || !store.canWrite()) return;
+    const existing = name === undefined ? undefined : store.drafts.find((one) => one.name === name);
+    const opened = existing ?? attempt(() => store.draft(this.row.path, defined({ name })));
+    if (opened !== undefined) this.follow(opened);
+  }
+
+  /** Other code, or another window, can also end the draft. */
+  private follow(draft: Draft): void {
+    this.unfollowDraft?.();
+    this.draft = draft;
+    this.unfollowDraft = draft.subscribe(() => {
+      this.openDraft();
+      this.updateFields();
+    });
+  }
+
+  private reopen(rejected: Draft, rejection: Rejection): void {
+    const { draft } = this;
+    const isClosed = this.cleanup.length === 0;
+    if (isClosed || rejected.state !== 'rejected' || draft?.changes.length !== 0) return;
+    this.unfollowDraft?.();
+    draft.cancel();
+    rejected.reopen();
+    this.follow(rejected);
+    this.showRejection(rejection);
+  }
+
+  private showRejection({ code, errors }: Rejection): void {
+    this.serverErrors = errors.map((error) => ({ code, ...error }));
+    this.updateFields();
+  }
+
+  /** The user's role can change at any time. Rules also depend on other rows, such as the parent of a nested one. */
+  private followRights(): Unsubscribe {
+    let last = this.store.status;
+    return this.store.on('status', (status) => {
+      const mayDiffer = status.role !== last.role || status.rules !== undefined || last.rules !== undefined;
+      last = status;
+      if (!mayDiffer) return;
+      this.openDraft();
+      this.updateFields();
+    });
+  }
+
+  /** Publishes the focused field, and ends typing when it loses the focus. Groups also get their fields' events. */
+  private onFocusChanged(field: GeneralField): void {
+    if (!isField(field) || field.displayName !== 'Field' || field.active === (this.focusedField === field)) return;
+    this.focusedField = field.active ? field : undefined;
+    const path = field.active ? this.place(field.path.toString())?.path : undefined;
+    defaultPresence(this.store).announce(path ?? null);
+    if (!field.active) this.showStored(field);
   }
 
   /**
    * Called for all changes of a field: by the user, a reaction, a reset or the application. Values of fields that are
    * not in the contract stay in the form.
    */
-  private write(field: GeneralField): void {
-    const address = field.address.toString();
+  private write(field: DataField): void {
+    const place = this.place(field.path.toString());
+    if (place === undefined) return;
+    const { path, address, node } = place;
+    const hadErrors = this.inputErrors.delete(address) || field.selfErrors.length > 0;
+    const outer = this.typingAddress;
+    if (node.kind !== 'list') this.typingAddress = address;
     try {
-      this.inputErrors.delete(address);
-      this.put(address, (field as { value?: unknown }).value);
+      const value = treeOf(node, this.form.getValuesIn(address)) ?? null;
+      // formily reports changes late while it batches them, also those that came from the store.
+      if (!hadErrors && sameTree(value, this.store.get(path) ?? null)) return;
+      this.serverErrors = [];
+      if (this.draft !== undefined) this.draft.set(path, value);
+      else
+        void this.store
+          .set(path, value)
+          .confirmed.then((outcome) => outcome.kind === 'rejected' && this.showRejection(outcome.rejection));
     } catch (error) {
-      if (!(error instanceof StoreError) || !['invalid', 'not_found'].includes(error.code)) throw error;
-      if (error.code === 'invalid') this.inputErrors.set(address, error.errors[0]?.message ?? error.message);
+      if (!(error instanceof StoreError)) throw error;
+      this.inputErrors.set(address, { code: error.code, message: error.errors[0]?.message ?? error.message, path });
+    } finally {
+      this.typingAddress = outer;
     }
-    this.updateField(field);
+    this.updateFields();
+    if (!field.active && (field.value === undefined || field.value === null)) this.showStored(field);
   }
 
-  private put(address: string, value: unknown): void {
-    const { path, whole } = pathOf(this.row, this.node, address, this.form.values);
-    const number =
-      whole === undefined && (typeof value === 'string' || Number.isNaN(value)) && holdsNumbers(this.store, path);
-    const converted = (
-      number ? numberOf(value as Tree) : copy(whole === undefined ? value : (this.form.getValuesIn(whole) as unknown))
-    ) as Tree | undefined;
-    if (this.draft === undefined) this.showErrors([]);
-    this.typingAddress = number ? address : undefined;
-    try {
-      if (this.draft?.open) this.draft.set(path, converted ?? null);
-      else if (!sameTree(converted, this.store.get(path)))
-        this.sentIds.add(this.store.set(path, converted ?? null).id.join());
-    } finally {
-      this.typingAddress = undefined;
-    }
+  /** Replaces valid input by what it stands for, such as an emptied field by the default. */
+  private showStored(field: DataField): void {
+    const place = this.place(field.path.toString());
+    if (place?.address === field.path.toString() && field.selfErrors.length === 0)
+      this.show(place.address, this.store.get(place.path));
+  }
+
+  private show(address: string, value: unknown): void {
+    if (address === this.typingAddress) return;
+    const shown: unknown = this.form.getValuesIn(address);
+    if (sameTree(value, shown) && !(shown instanceof Error)) return;
+    for (const known of this.inputErrors.keys())
+      if (`${known}.`.startsWith(`${address}.`)) this.inputErrors.delete(known);
+    this.withoutWriting(() => this.form.setValuesIn(address, copy(value)));
   }
 
   private withoutWriting(fn: () => void): void {
@@ -192,117 +285,95 @@ class FormBinding implements BoundForm {
   }
 
   private loadValues(): void {
-    this.withoutWriting(() => this.form.setValues(copy(this.store.get(this.row)) ?? {}, 'overwrite'));
+    this.stored = this.store.get(this.row.path);
+    this.withoutWriting(() => this.form.setValues(copy(this.stored) ?? {}, 'overwrite'));
   }
 
-  /** Updates only values that differ, so that the field in which the user types is not disturbed. */
-  private onRowChanged(value: Tree | undefined, paths: readonly string[]): void {
-    for (const changed of paths) {
-      const address = addressOf(this.row, this.node, changed, value);
-      if (address === undefined) {
-        this.loadValues();
-        break;
+  private onContractChanged(): void {
+    // The form stays as it is if the new contract has no such row.
+    const node = attempt(() => rowFields(this.store.contract.document, this.row.path));
+    if (node === undefined) return;
+    this.row = { ...this.row, node };
+    this.inputErrors.clear();
+    this.loadValues();
+    this.updateFields();
+  }
+
+  private onRowChanged(): void {
+    const before = this.stored;
+    this.stored = this.store.get(this.row.path);
+    this.showChanges(this.row, before, this.stored);
+    this.updateFields();
+  }
+
+  /** Updates only what has changed in the store, so that unfinished input in other fields stays. */
+  private showChanges({ address, node }: Omit<FormPlace, 'path'>, before: unknown, now: unknown): void {
+    if (sameTree(before, now)) return;
+    if (node.kind === 'object') {
+      for (const field of node.fields) {
+        const inner = address === '' ? field.name : `${address}.${field.name}`;
+        this.showChanges({ address: inner, node: field }, childOf(before, field.name), childOf(now, field.name));
       }
-      const now = valueAt(value, address);
-      if (address === this.typingAddress || sameTree(now, this.form.getValuesIn(address) as Tree)) continue;
-      this.inputErrors.delete(address);
-      this.withoutWriting(() => this.form.setValuesIn(address, copy(now)));
-    }
-    this.updateFields();
+    } else if (node.kind === 'list' && sameTree(keysOf(node, before), keysOf(node, now))) {
+      const indexes = new Map(keysOf(node, now).map((key, index) => [key, index]));
+      for (const [shown, key] of keysOf(node, this.form.getValuesIn(address)).entries()) {
+        const index = indexes.get(key) ?? -1;
+        const item = { address: `${address}.${shown}`, node: itemOf(node) };
+        this.showChanges(item, childOf(before, index), childOf(now, index));
+      }
+    } else this.show(address, now);
   }
 
-  private showErrors(errors: readonly ValidationError[]): void {
-    const before = this.errors;
-    this.errors = new Map();
-    const value = this.store.get(this.row);
-    for (const { path, message } of errors) {
-      const address = path === undefined ? undefined : addressOf(this.row, this.node, path, value);
-      if (address !== undefined) this.errors.set(address, [...(this.errors.get(address) ?? []), message]);
-    }
-    for (const address of before.keys())
-      if (!this.errors.has(address)) this.form.query(address).take((field) => this.updateField(field));
-    this.updateFields();
+  private snapshot(): Snapshot {
+    const errors = [...(this.draft?.errors ?? []), ...this.serverErrors].map((error) => ({
+      address: addressOf(this.row, error.path ?? '', this.stored),
+      error,
+    }));
+    const inputErrors = [...this.inputErrors].map(([address, error]) => ({ address, error }));
+    return { conflicts: this.draft?.conflicts ?? [], errors: [...inputErrors, ...errors] };
   }
 
   private updateFields(): void {
-    const conflicts = this.conflicts();
-    this.form.query('*').forEach((field) => this.updateField(field, conflicts));
+    const snapshot = this.snapshot();
+    this.form.query('*').forEach((field) => this.updateField(field, snapshot));
   }
 
-  private conflicts(): readonly Conflict[] {
-    return this.draft?.conflicts ?? [];
-  }
-
-  private updateField(field: GeneralField, conflicts = this.conflicts()): void {
-    if (field.displayName === 'VoidField') return;
-    const address = field.address.toString();
-    const path = this.path(address);
-    const conflict = conflicts.find((one) => one.path === path);
-    const editors = [...this.store.presence.peers].filter(
-      ([, { state, canEdit }]) => canEdit && fieldOf(state) === path,
-    );
-    const data: FieldData = {
-      ...(conflict === undefined ? {} : { conflict }),
-      editors: editors.map(([client, { user }]) => (user === undefined ? { client } : { client, user })),
+  private updateField(field: GeneralField, { conflicts, errors }: Snapshot): void {
+    const address = field.path.toString();
+    const place = this.place(address);
+    if (!isDataField(field) || place === undefined) return;
+    const path = place.address === address ? place.path : undefined;
+    const shown = {
+      path,
+      conflict: conflicts.find((one) => one.path === path),
+      editors: editorsIn(this.store.presence.peers, defaultPresence(this.store).field).get(path ?? '') ?? [],
     };
-    if (!sameTree(field.data, data)) field.setData(data);
-    // Fields that are not in the contract are never locked.
-    this.lock(field, address, !this.store.canWrite(path) && nodeAt(this.store, path) !== undefined);
-    const inputErrors = this.inputErrors.get(address);
-    const messages = [...(inputErrors === undefined ? [] : [inputErrors]), ...(this.errors.get(address) ?? [])];
-    if ('setFeedback' in field) field.setFeedback({ type: 'error', code: 'EffectError', messages });
+    const { draft, ...before } = (field.data ?? {}) as Partial<FieldData>;
+    if (draft !== this.draft || !sameTree(before, shown)) field.setData({ ...shown, draft: this.draft });
+    this.applyRights(field, place);
+    const messages = [
+      ...new Set(errors.filter((one) => one.address === address).map(({ error }) => textsOf().error(error))),
+    ];
+    const previous = field.queryFeedbacks({ code: FEEDBACK }).flatMap((feedback) => feedback.messages ?? []);
+    if (!sameTree(previous, messages)) field.setFeedback({ type: 'error', code: FEEDBACK, messages });
   }
 
-  private lock(field: GeneralField, address: string, locked: boolean): void {
-    if (locked === this.locked.has(address)) return;
-    if (locked) this.locked.add(address);
-    else this.locked.delete(address);
-    field.setPattern(locked ? 'readOnly' : undefined);
+  /** Uses the pattern `disabled`, because switches and selects of component sets ignore `readOnly`. */
+  private applyRights(field: GeneralField, { path, node }: FormPlace): void {
+    const isKey = this.row.node.key?.includes(field.path.toString());
+    const isLocked = isKey || node.readOnly || !this.store.canWrite(path);
+    // Fields inherit their pattern, but a role may change single properties of an object that it cannot replace.
+    let isInLocked = false;
+    for (let parent = field.parent; parent; parent = parent.parent)
+      isInLocked ||= this.patterns.get(parent) === 'disabled' && !this.place(parent.path.toString())?.node.readOnly;
+    const pattern = isLocked ? 'disabled' : isInLocked ? 'editable' : undefined;
+    if (pattern === this.patterns.get(field)) return;
+    this.patterns.set(field, pattern);
+    field.setPattern(pattern);
   }
 
-  /** The user's role can change at any time. Rules also depend on other rows, such as the parent of a nested one. */
-  private applyRights(): void {
-    const { role, rules } = this.store.status;
-    if (role === this.role && rules === undefined && this.hadRules === false) return;
-    this.role = role;
-    this.hadRules = rules !== undefined;
-    this.form.setPattern(this.store.canWrite() ? 'editable' : 'readOnly');
-    this.updateFields();
+  private place(address: string): FormPlace | undefined {
+    const values = { shown: this.form.values, stored: this.stored };
+    return placeOf(this.row, address, values, (list) => this.inputErrors.has(list));
   }
-
-  private path(address: string): string {
-    return pathOf(this.row, this.node, address, this.form.values).path;
-  }
-
-  private get node(): FieldNode {
-    const { document } = this.store.contract;
-    if (this.cachedNode?.document !== document) this.cachedNode = { document, node: fieldsAt(document, this.row) };
-    return this.cachedNode.node;
-  }
-}
-
-function fieldOf(state: Tree): unknown {
-  return typeof state === 'object' && state !== null && 'field' in state ? state.field : undefined;
-}
-
-function valueAt(value: Tree | undefined, address: string): Tree | undefined {
-  return address
-    .split('.')
-    .reduce<unknown>((tree, step) => (tree as Record<string, unknown> | undefined | null)?.[step], value) as
-    | Tree
-    | undefined;
-}
-
-/**
- * Copies a value, because trees of the store are frozen and formily observes its values. Applies `toJSON` (for example
- * to the Date of a date picker), but keeps NaN and infinite numbers, so that the store can report them.
- */
-function copy(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map((item) => copy(item) ?? null);
-  if (isPlain(value))
-    return Object.fromEntries(
-      Object.entries(value).flatMap(([name, inner]) => (inner === undefined ? [] : [[name, copy(inner)]])),
-    );
-  const { toJSON } = (value ?? {}) as Partial<Date>;
-  return typeof toJSON === 'function' ? copy(toJSON.call(value)) : value;
 }

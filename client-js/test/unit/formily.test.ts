@@ -24,6 +24,7 @@ describe('a formily schema', () => {
     const properties = {
       id: { type: 'string' },
       size: { type: 'number', minimum: 0, maximum: 9, 'x-reactions': '{{dim}}', 'x-sql': { index: true } },
+      note: { type: 'string', 'x-component': 'textarea' },
       ink: { enum: ['red'], type: 'string', 'x-component': 'Ink' },
     };
     const document = { properties: { sign: { type: 'array', items: { type: 'object', properties } } } };
@@ -37,10 +38,22 @@ describe('a formily schema', () => {
           'x-component-props': { min: 0, max: 9 },
           'x-reactions': '{{dim}}',
         },
+        note: { 'x-component': 'Input.TextArea' },
         ink: { 'x-component': 'Ink', enum: [{ label: 'red', value: 'red' }] },
       },
     });
     expect(JSON.stringify(formilySchema(document, 'sign/1'))).not.toContain('x-sql');
+  });
+
+  it('has the language that you ask for, and merges your props with the generated ones (G29)', () => {
+    const size = { type: 'number', minimum: 1, 'x-i18n': { zh: { title: '大小' } }, 'x-component-props': { min: 2 } };
+    const component = () => ({ 'x-component': 'Dial', 'x-component-props': { min: 3, max: 4 } });
+    const document = { properties: { sign: { type: 'object', properties: { size } } } };
+    expect(formilySchema(document, 'sign/size', { language: 'zh-CN', component })).toMatchObject({
+      title: '大小',
+      'x-component': 'Dial',
+      'x-component-props': { 'aria-label': '大小', min: 2, max: 4 },
+    });
   });
 
   it('names the file picker for an asset, with its pattern (G14)', () => {
@@ -211,6 +224,63 @@ describe('a formily form', () => {
     const { form } = bindForm(store, 'annotation/a1');
     await form.createField({ name: 'note' }).onInput(new Date(0));
     expect(store.get('annotation/a1/note')).toBe('1970-01-01T00:00:00.000Z');
+  });
+
+  it('continues with a new draft after OK and Cancel, and gets rejected changes back (G30)', async () => {
+    const { server, store } = await setUp();
+    const bound = bindForm(store, 'annotation/a1');
+    const x = bound.form.createField({ name: 'x' });
+    bound.cancel();
+    await x.onInput(2);
+    bound.save();
+    await x.onInput(3);
+    await waitForIdle();
+    expect([server.pushes.length, bound.draft!.changes]).toEqual([1, ['annotation/a1/x']]);
+    server.rejectionOf = () => 'invalid';
+    server.errors = [{ message: 'too far', table: 'annotation', key: ['a1'], pointer: '/x' }];
+    bound.save();
+    await waitForIdle();
+    expect([x.value, x.selfErrors, store.drafts, store.rejected.list]).toEqual([3, ['too far'], [bound.draft], []]);
+  });
+
+  it('is disabled for a reader, and gets a draft when they become an editor (G30)', async () => {
+    const { server, store } = await setUp();
+    server.broadcast({ type: 'rights', role: 'reader' });
+    await waitForIdle();
+    const bound = bindForm(store, 'annotation/a1');
+    const [x, id] = ['x', 'id'].map((name) => bound.form.createField({ name }));
+    expect([x!.pattern, bound.draft]).toEqual(['disabled', undefined]);
+    server.broadcast({ type: 'rights', role: 'editor' });
+    await waitForIdle();
+    await x!.onInput(2);
+    expect([x!.pattern, id!.pattern, bound.draft!.changes]).toEqual(['editable', 'disabled', ['annotation/a1/x']]);
+  });
+
+  it('shows an item that another user inserts before the others (G30)', async () => {
+    const { server, store } = await setUp();
+    const { form } = bindForm(store, 'annotation/a1');
+    server.commit([['i', 'annotation.points', ['a1', 'p0'], { _order: 'Zz', x: 5 }]]);
+    await waitForIdle();
+    expect(form.values.points).toMatchObject([{ id: 'p0' }, { id: 'p1' }]);
+  });
+
+  it('gives new and copied items their own keys, also without a draft (G29)', async () => {
+    const { store } = await setUp();
+    const { form } = bindForm(store, 'annotation/a1', { draft: false });
+    await form.createArrayField({ name: 'points' }).push({ id: 'p1', x: 2 }, { x: 3 });
+    await waitForIdle();
+    expect(store.get('annotation/a1/points')).toMatchObject([{ id: 'p1', x: 1 }, { x: 2 }, { x: 3 }]);
+    expect(form.values.points).toEqual(store.get('annotation/a1/points'));
+  });
+
+  it('writes fields inside layouts and inside JSON values, and obeys your validators (G4)', async () => {
+    const { store } = await setUp();
+    const bound = bindForm(store, 'annotation/a1');
+    bound.form.createVoidField({ name: 'grid' });
+    await bound.form.createField({ name: '0', basePath: 'tags' }).onInput('new');
+    await bound.form.createField({ name: 'x', basePath: 'grid', validator: () => 'too odd' }).onInput(3);
+    expect(store.get('annotation/a1')).toMatchObject({ x: 3, tags: ['new'] });
+    expect(() => bound.save()).toThrow('too odd');
   });
 
   it('shows a server rejection at the field if there is no draft (G4)', async () => {

@@ -114,12 +114,12 @@ describe.each(ENGINES)('the rights of a role on $name', (engine) => {
     ]);
     draft.cancel();
     const { form } = bindForm(store, 'wall/w');
+    form.createObjectField({ name: 'finish' });
     const [height, color] = [
       form.createField({ name: 'height' }),
       form.createField({ name: 'color', basePath: 'finish' }),
     ];
-    for (const field of [height, color]) field.onMount();
-    expect([height.pattern, color.pattern]).toEqual(['readOnly', 'editable']);
+    expect([height.pattern, color.pattern]).toEqual(['disabled', 'editable']);
     server.broadcast({ type: 'rights', role: 'editor' });
     await waitForIdle();
     expect([height.pattern, color.pattern]).toEqual(['editable', 'editable']);
