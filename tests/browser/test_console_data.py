@@ -18,6 +18,7 @@ from sharelite.app import create_app
 from tests.browser.conftest import TIMEOUT, Open
 from tests.browser.test_accessibility import serious_violations
 from tests.support.server_thread import TEXT, ServerThread
+from tests.support.waiting import wait_for
 from tests.support.web_console import (
     add_filter,
     button,
@@ -25,6 +26,7 @@ from tests.support.web_console import (
     column,
     edit,
     editable_cell,
+    field,
     follow,
     row,
     run_sql,
@@ -141,7 +143,7 @@ def test_rows_are_sorted_filtered_searched_and_linked(library: Project) -> None:
     page.get_by_label("Search author").fill("迅")
     expect(column(page, "name")).to_have_text(["鲁迅"])
     button(page, "Open row").click()
-    follow(page, "book.author →")
+    follow(page, "Book › Author →")
     expect(column(page, "title")).to_have_text(["呐喊"])
 
 
@@ -173,15 +175,15 @@ def test_a_cell_is_edited_validated_and_undone_with_the_keyboard(library: Projec
 def test_rows_are_added_and_deleted(library: Project) -> None:  # N2
     page = library.open()
     button(page, "Add row").click()
-    page.get_by_label("id", exact=True).fill("d/1")
+    field(page, "Id").fill("d/1")
     page.keyboard.press("Enter")
-    expect(page.get_by_role("alert")).to_contain_text("title")
-    page.get_by_label("title").fill("Sanditon")
-    page.get_by_label("tags").fill('["unfinished"]')
+    expect(field(page, "Title")).to_have_attribute("aria-invalid", "true")
+    field(page, "Title").fill("Sanditon")
+    field(page, "Tags").fill('["unfinished"]')
     submit(page)
     button(row(page, "book/d%2F1"), "0 rows").click()
     button(page.locator(".nested"), "Add row").click()
-    page.get_by_label("heading").fill("Arrival")
+    field(page, "Heading").fill("Arrival")
     submit(page)
     expect(column(page, "heading")).to_have_text(["Arrival"])
     assert library.sql("SELECT title, tags FROM book WHERE id = 'd/1'") == [["Sanditon", '["unfinished"]']]
@@ -198,7 +200,7 @@ def test_a_new_row_gets_the_items_that_its_list_requires(server: ServerThread, o
     project = Project(server, open_window, server.project(contract={"type": "object", "properties": {"book": books}}))
     page = project.sign_in("ed")
     button(page, "Add row").click()
-    page.get_by_label("parts: at least 1").fill('[{"heading": "One"}]')
+    field(page, "Parts").fill('[{"heading": "One"}]')
     submit(page)
     button(page, "1 row").click()
     expect(column(page, "heading")).to_have_text(["One"])
@@ -212,6 +214,11 @@ def test_a_shared_text_is_a_string(server: ServerThread, open_window: Open) -> N
     edit(page, "book/a/body", "Once")
     project.wait_for(3)
     assert project.sql("SELECT body FROM book") == [["Once"]]
+    button(page, "Open row").click()
+    expect(field(page, "Body")).to_have_value("Once")
+    field(page, "Body").fill("Once more")
+    submit(page)
+    wait_for(lambda: project.sql("SELECT body FROM book") == [["Once more"]])
     follow(page, "Contract")
     expect(page.locator(".diagram b")).to_have_text(["book"])
 
@@ -219,23 +226,43 @@ def test_a_shared_text_is_a_string(server: ServerThread, open_window: Open) -> N
 def test_a_form_shows_conflicts_and_saves_only_its_changes(library: Project) -> None:  # N2, N3
     page = library.open()
     button(row(page, "book/a"), "Open row").click()
-    page.get_by_label("title").fill("Discarded")
+    field(page, "Title").fill("Discarded")
     button(page, "Cancel").click()
     expect(cell(page, "book/a/title")).to_have_text("Emma")
 
     button(row(page, "book/a"), "Open row").click()
-    page.get_by_label("title").fill("Emma II")
-    page.get_by_label("stock").fill("8")
+    field(page, "Title").fill("Emma II")
+    field(page, "Stock").fill("8")
     library.sql("UPDATE book SET stock = 3, author = 'lu' WHERE id = 'a'")
-    expect(page.locator("dialog")).to_contain_text("olga has changed this to “3”.")
-    button(page, "Use their value").click()
-    page.get_by_label("tags").fill("[")
-    button(page, "Save").click()
-    expect(page.locator("dialog")).to_contain_text("This is not valid JSON")
-    page.get_by_label("tags").fill("")
+    expect(page.locator("dialog")).to_contain_text("olga changed this to “3”.")
+    button(page, "Take theirs").click()
+    field(page, "Tags").fill("[")
+    button(page, "OK").click()
+    expect(page.locator("dialog")).to_contain_text("Correct the marked values")
+    field(page, "Tags").fill("")
     submit(page)
     library.wait_for(4)
     assert library.sql("SELECT title, stock, author FROM book WHERE id = 'a'") == [["Emma II", 3, "lu"]]
+
+
+def test_a_form_edits_nested_lists_unless_they_are_long(library: Project) -> None:  # N1, N2
+    library.sql(
+        "WITH RECURSIVE n(i) AS (SELECT 1000 UNION ALL SELECT i + 1 FROM n LIMIT 1001) "
+        """INSERT INTO "book.parts"("_parent.id", _id, _order) SELECT 'c', i, 'd' || i FROM n"""
+    )
+    page = library.open()
+    button(row(page, "book/a"), "Open row").click()
+    button(page, "Remove Item 1").click()
+    field(page, "Title").fill("Emma II")
+    page.keyboard.press("Enter")
+    expect(button(row(page, "book/a"), "1 row")).to_be_visible()
+    expect(cell(page, "book/a/title")).to_have_text("Emma II")
+
+    button(row(page, "book/c"), "Open row").click()
+    expect(field(page, "Title")).to_have_value("Persuasion")
+    expect(button(page, "Parts")).to_have_count(0)
+    library.sql("DELETE FROM book WHERE id = 'c'")
+    expect(page.locator("dialog")).to_contain_text("This row was deleted")
 
 
 def test_changes_of_other_users_appear(library: Project) -> None:  # N3
@@ -266,6 +293,9 @@ def test_versions_are_compared_and_rows_restored(library: Project) -> None:  # N
     follow(page, "Book")
     expect(column(page, "title")).to_have_text(["呐喊", "Persuasion"])
     expect(page.locator("[aria-readonly=false]")).to_have_count(0)
+    button(row(page, "book/b"), "Open row").click()
+    expect(page.locator("dialog dd")).to_have_text(["b", "呐喊", "4", "鲁迅", "NULL"])
+    button(page.locator("dialog"), "Close").click()
     button(page, "Back to the current version").click()
     button(row(page, "book/b"), "Open row").click()
     button(page, "History").click()
@@ -305,7 +335,7 @@ def test_a_partial_editor_edits_only_granted_properties_and_own_rows(library: Pr
     follow(page, "Review")
     expect(cell(page, "review/r/text")).to_have_attribute("aria-readonly", "true")
     button(page, "Add row").click()
-    page.get_by_label("id", exact=True).fill("s")
+    field(page, "Id").fill("s")
     submit(page)
     edit(page, "review/s/text", "Mine")
     library.wait_for(5)
@@ -354,7 +384,8 @@ def test_a_reference_is_validated_against_rows_that_are_not_shown(library: Proje
     expect(page.get_by_role("alert")).to_contain_text("does not exist")
     page.keyboard.press("Escape")
     button(row(page, "book/a"), "Open row").click()
-    page.get_by_label("author").fill("lu")
+    field(page, "Author").fill("迅")
+    page.get_by_role("option", name="鲁迅").click()
     submit(page)
     library.wait_for(3)
     assert library.sql("SELECT author FROM book WHERE id = 'a'") == [["lu"]]
@@ -367,13 +398,13 @@ def test_binary_values_are_uploaded_and_downloaded(server: ServerThread, open_wi
     page = project.open()
     picture = b"\x89PNG" + bytes(range(256))
 
-    def upload(within: Locator) -> None:
+    def upload(chooser: Locator) -> None:
         with page.expect_file_chooser() as choosing:
-            button(within, "Upload Cover").click()
+            chooser.click()
         choosing.value.set_files({"name": "cover.png", "mimeType": "image/png", "buffer": picture})
 
     expect(cell(page, "book/a/cover")).to_have_text("98 KB")
-    upload(row(page, "book/a"))
+    upload(button(page, "Upload Cover"))
     expect(cell(page, "book/a/cover")).to_have_text("260 B")
     with page.expect_download() as downloading:
         cell(page, "book/a/cover").press("Enter")
@@ -384,8 +415,8 @@ def test_binary_values_are_uploaded_and_downloaded(server: ServerThread, open_wi
 
     for opener in (button(page, "Open row"), button(page, "Add row")):
         opener.click()
-        upload(page.locator("dialog"))
-        expect(page.locator("dialog .binary")).to_have_text("260 B")
+        upload(button(page, "Choose file"))
+        expect(field(page, "Cover")).to_contain_text("260 bytes")
         submit(page)
     expect(column(page, "cover")).to_have_text(["260 B", "260 B"])
 
@@ -529,7 +560,7 @@ OVERFLOWS = "[...document.querySelectorAll('html, main')].some((box) => box.scro
     ("switches", "width", "title", "error"),
     [
         (("Dark theme", "中文"), 390, "数据", "不能小于 0"),
-        pytest.param((), 1100, "Data", "it must be at least 0", marks=pytest.mark.long),
+        pytest.param((), 1100, "Data", "at least 0", marks=pytest.mark.long),
     ],
     ids=["dark Chinese phone", "light English desktop"],
 )
@@ -542,10 +573,10 @@ def test_pages_are_accessible_and_fit(
         button(page, name).click()
     expect(page.locator("aside a").first).to_have_text(title)
     page.locator("tbody .control button").first.click()
-    page.get_by_label("stock").fill("-1")
-    expect(page.locator("dialog .error")).to_have_text(error)
+    field(page, "Stock").fill("-1")
+    expect(page.locator("dialog").get_by_role("alert")).to_contain_text(error)
     violations = serious_violations(page, "form")
-    page.keyboard.press("Escape")
+    page.locator("dialog > header button").click()
     routes = {f"projects/{library.id}/{name}": content for name, content in PAGES.items()}
     for route, content in {
         **routes,
@@ -612,8 +643,8 @@ def test_a_million_rows_are_browsed_and_edited_without_loading_them(
     page.get_by_label("Select row").check()
     button(page, "Delete 1 row").click()
     button(page, "Add row").click()
-    page.get_by_label("title").fill("Index of v654321")
-    page.get_by_label("stock").fill("321")
+    field(page, "Title").fill("Index of v654321")
+    field(page, "Stock").fill("321")
     submit(page)
     expect(column(page, "id")).to_have_text(["1000001"])
     button(page, "Undo").click()
@@ -642,8 +673,8 @@ def test_rows_of_a_generated_contract_are_added_and_edited(server: ServerThread,
     edit(page, "book/a/pivot.x", "")
     expect(cell(page, "book/a/pivot.x")).to_have_text("NULL")
     button(page, "Add row").click()
-    expect(page.locator("dialog").get_by_label("size")).to_have_value("5")
-    page.locator("dialog").get_by_label("size").fill("")
+    expect(field(page, "Size")).to_have_value("5")
+    field(page, "Size").fill("")
     submit(page)
     project.wait_for(4)
     ((key, size),) = project.sql("SELECT id, size FROM book WHERE id != 'a'")

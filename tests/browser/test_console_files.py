@@ -119,7 +119,7 @@ def test_editors_cannot_remove_files_and_readers_see_only_those_of_rows(
     expect(page.get_by_text("Only editors can list the files")).to_be_visible()
     follow(page, "Data")
     button(row(page, "layer/l1"), "Open row").click()
-    field = page.get_by_role("group", name="model")
+    field = page.get_by_role("group", name="Model")
     expect(field).to_contain_text("3 files · Uploaded")
     expect(field.get_by_role("button")).to_have_count(0)
 
@@ -131,9 +131,9 @@ def test_a_file_of_a_saved_row_is_uploaded_after_the_user_has_left_the_project(
     piece = re.compile(r"/assets/\w+/0$")
     page.route(piece, lambda route: held.append(route))
     expect(cell(page, "layer/l1/photo")).to_have_attribute("aria-readonly", "false")
-    assert not any("FileInput" in name for name in page.evaluate("performance.getEntries().map(({ name }) => name)"))
+    assert not any("file-input" in name for name in page.evaluate("performance.getEntries().map(({ name }) => name)"))
     button(row(page, "layer/l1"), "Open row").click()
-    field = page.get_by_role("group", name="photo")
+    field = page.get_by_role("group", name="Photo")
     with page.expect_request(piece):
         choose(button(field, "Choose file"), write_files(tmp_path, PHOTO.files) / "pier.png")
     expect_image(field)

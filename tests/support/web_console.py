@@ -16,8 +16,13 @@ def follow(within: Page | Locator, *links: str) -> None:
 
 def submit(page: Page) -> None:
     """Trigger the main action of the dialog, and wait until it has succeeded."""
-    page.locator("dialog .primary").click()
+    page.locator("dialog :is(.primary, [data-primary])").click()
     page.locator("dialog").wait_for(state="detached")
+
+
+def field(page: Page, title: str) -> Locator:
+    """An input in the form of a row."""
+    return page.locator("dialog").get_by_label(title, exact=True)
 
 
 def row(page: Page, path: str) -> Locator:

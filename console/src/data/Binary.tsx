@@ -27,7 +27,7 @@ interface Props {
   leaf: Leaf;
   size: number | undefined;
   /** Where the server has this value. */
-  stored?: { key: Key; at: number | undefined };
+  stored: { key: Key; at: number | undefined };
   onUpload?: (value: Tree) => unknown;
   /** -1 in a grid. */
   tabIndex?: number;
@@ -38,7 +38,7 @@ export function Binary({ table, leaf, size, stored, onUpload, tabIndex }: Props)
   const { project, schema } = useProject();
   const name = columnTitle(schema, table, leaf.column);
   const picker = useRef<HTMLInputElement>(null);
-  const download = async ({ key, at }: NonNullable<Props['stored']>) => {
+  const download = async ({ key, at }: Props['stored']) => {
     const bytes = await readValue(
       project.id,
       { sql: `SELECT ${quoted(leaf.column)} ${fromTable(table)} ${whereKey(table, key)}`, params: key },
@@ -68,7 +68,7 @@ export function Binary({ table, leaf, size, stored, onUpload, tabIndex }: Props)
       <span className={size === undefined ? 'null grow' : 'grow'}>
         {size === undefined ? 'NULL' : formatBytes(size)}
       </span>
-      {stored && size !== undefined && (
+      {size !== undefined && (
         <IconButton
           icon="download"
           tabIndex={tabIndex}

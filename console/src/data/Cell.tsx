@@ -6,8 +6,8 @@ import { fieldError, t } from '../app/text';
 import { useProject } from '../project/context';
 import { attempt, notify, notifyError } from '../ui/messages';
 import { Binary, isBinary, sizeOf } from './Binary';
+import { CellInput } from './CellInput';
 import { changeKey, setProperty } from './editing';
-import { Input } from './Input';
 import { equalTo, rowsHref, type Row } from './rows';
 import { columnField, columnTitle } from './titles';
 import { PropertyValue, referencedRow } from './Value';
@@ -125,13 +125,12 @@ export function Cell({ table, leaf, row, value, onDemand, at }: Props) {
       )}
       {edit && (
         <div className="cell-editor">
-          <Input
+          <CellInput
             table={table}
             leaf={leaf}
             text={edit.text}
-            error={edit.error}
+            aria-invalid={edit.error !== undefined}
             aria-label={title}
-            autoFocus
             onText={(text) => setEdit({ before: edit.before, text })}
             onBlur={save}
           />

@@ -9,7 +9,7 @@ import { attempt, ErrorMessage, Loading, notify } from '../ui/messages';
 import { Cell } from './Cell';
 import { deleteRows, useEditableStore, useLoadedRows } from './editing';
 import { Grid } from './Grid';
-import { NewRowPanel, RowPanel } from './RowPanel';
+import { NewRowDialog, RowDialog } from './RowDialog';
 import { cellValue, equalTo, hasPath, MAX_MATCHES, PAGE_SIZE, rowsHref, useRows, type Row, type View } from './rows';
 import { columnField, columnTitle, itemTitle, tableTitle, unitOf } from './titles';
 import { useNameOrKey } from './Value';
@@ -271,13 +271,12 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
       </footer>
       {panel === 'new'
         ? onDemand && (
-            <NewRowPanel table={table} parent={parent} onDemand={onDemand} onClose={() => setPanel(undefined)} />
+            <NewRowDialog table={table} parent={parent} onDemand={onDemand} onClose={() => setPanel(undefined)} />
           )
         : panel && (
-            <RowPanel
+            <RowDialog
               table={table}
               row={rows.find(({ id }) => id === panel.id) ?? panel}
-              onDemand={storeFor(panel.key)}
               at={view.at}
               onClose={() => setPanel(undefined)}
             />

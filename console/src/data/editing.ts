@@ -63,13 +63,6 @@ function cellsOf(values: Iterable<[column: string, value: Tree | undefined]>): R
   );
 }
 
-export const updateOf = (table: Table, key: Key, leaf: Leaf, value: Tree): Operation => [
-  'u',
-  table.name,
-  key,
-  cellsOf([[leaf.column, value]]),
-];
-
 /** The inserts of a row and its nested lists. The tree need not be valid. */
 export function insertsOf(table: Table, parent: Key, tree: Tree): Operation[] {
   const cells = cellsOf(table.root.leaves.map(({ column }) => [column, valueAt(tree, column)]));
@@ -90,7 +83,7 @@ export async function setProperty(
   leaf: Leaf,
   value: Tree,
 ): Promise<void> {
-  await onDemand.prepare([updateOf(table, key, leaf, value)]);
+  await onDemand.prepare([['u', table.name, key, cellsOf([[leaf.column, value]])]]);
   onDemand.store.set(propertyPath(rowPath(table, key), leaf), value);
 }
 

@@ -1,7 +1,7 @@
 /** Finds the names of rows. All names that a page asks for at once are read with one request. */
 import { useQuery } from '@tanstack/react-query';
 import type { Key, Value } from 'sharelite';
-import { rowLabel } from 'sharelite/forms';
+import { labelProperties, rowLabel } from 'sharelite/forms';
 import { keyText, quoted, type Contract, type Table } from 'sharelite/tables';
 import { runSql, type Statement } from '../app/api';
 import { liveKey, useProject } from '../project/context';
@@ -19,8 +19,7 @@ export interface RowTarget {
 
 /** The columns that can name a row. */
 export function nameColumns(contract: Contract, table: Table): string[] {
-  const field = tableField(contract, table);
-  return table.columns.filter((column) => table.types.get(column) !== 'BLOB' && rowLabel(field, { [column]: column }));
+  return labelProperties(tableField(contract, table)).filter((name) => (table.types.get(name) ?? 'BLOB') !== 'BLOB');
 }
 
 /** The name of a row. Undefined while it loads, and if the row is gone or has none. `at`: an earlier version. */

@@ -52,7 +52,7 @@ export function fromText(text: string, leaf: Leaf, choices?: FieldChoice[]): Tre
   return leaf.kinds.has('string') && String(number) !== text ? text : number;
 }
 
-export function parseJson(text: string): Tree {
+function parseJson(text: string): Tree {
   try {
     return JSON.parse(text) as Tree;
   } catch (error) {

@@ -10,32 +10,28 @@ import { columnField, tableField } from './titles';
 import { referenceOf } from './Value';
 import { isBoolean, isNumeric, toText } from './values';
 
-export interface InputProps extends HTMLAttributes<HTMLElement> {
+interface Props extends HTMLAttributes<HTMLElement> {
   table: Table;
   leaf: Leaf;
   text: string;
-  onText?: (text: string) => void;
-  /** Prevents the form from being submitted. */
-  error?: string;
-  readOnly?: boolean;
+  onText: (text: string) => void;
 }
 
-/** The control that fits a property. */
-export function Input({ table, leaf, text, onText, error, readOnly, ...attributes }: InputProps) {
+/** The control in a cell that is being edited. */
+export function CellInput({ table, leaf, text, onText, ...attributes }: Props) {
   const { schema } = useProject();
   const reference = referenceOf(schema, table, leaf.column);
   const list = useId();
   const common = {
     ...attributes,
     value: text,
-    'aria-invalid': error !== undefined,
-    ref: (element: Pick<HTMLInputElement, 'setCustomValidity'> | null) => element?.setCustomValidity(error ?? ''),
-    onChange: ({ target }: { target: { value: string } }) => onText?.(target.value),
+    autoFocus: true,
+    onChange: ({ target }: { target: { value: string } }) => onText(target.value),
   };
   const choices = isBoolean(leaf)
     ? [true, false].map((value) => ({ value, title: String(value) }))
     : columnField(schema, table, leaf.column)?.choices;
-  if (choices && !readOnly) {
+  if (choices) {
     const titles = new Map(choices.map(({ value, title }) => [toText(value, leaf), title]));
     const options = new Set([...(leaf.default === undefined ? [''] : []), ...titles.keys(), text]);
     return (
@@ -50,12 +46,11 @@ export function Input({ table, leaf, text, onText, error, readOnly, ...attribute
   }
   const typing = {
     ...common,
-    readOnly,
     autoComplete: 'off',
     spellCheck: false,
-    onFocus: ({ target }: { target: { select(): void } }) => attributes.autoFocus && target.select(),
+    onFocus: ({ target }: { target: { select(): void } }) => target.select(),
   };
-  if (reference && !readOnly)
+  if (reference)
     return (
       <>
         <input {...typing} list={list} />
@@ -74,19 +69,6 @@ export function Input({ table, leaf, text, onText, error, readOnly, ...attribute
       {...typing}
       rows={Math.min(8, text.split('\n').length)}
       className={leaf.form === 'json' ? 'code fit' : 'fit'}
-      onKeyDown={(event) => {
-        const submit = event.currentTarget.form?.querySelector<HTMLElement>('.primary');
-        if (
-          !submit ||
-          event.key !== 'Enter' ||
-          event.shiftKey ||
-          event.nativeEvent.isComposing ||
-          event.keyCode === 229
-        )
-          return;
-        event.preventDefault();
-        submit.click();
-      }}
     />
   );
 }
