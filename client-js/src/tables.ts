@@ -8,7 +8,6 @@ export { renamed, tableOf, tableSince } from './contract/renames.js';
 
 export { columnSegments, listPath, rowPath } from './paths/build-paths.js';
 export { valueAt } from './paths/list-position.js';
-export { pointerOf } from './contract/trees-to-rows.js';
 export { showLeaf } from './contract/rows-to-trees.js';
 export { numberOf } from './bindings/entry.js';
 

@@ -26,6 +26,7 @@ export default function FileInput({ rows, property, state, attributes }: InputPr
         className="sl-file"
         value={value}
         onChange={(next) => setValue(rows, property, () => next)}
+        onUpload={(uploaded) => session.onUpload?.(uploaded)}
         pattern={property.node.pattern}
         required={property.node.required}
         readOnly={state.readOnly}

@@ -39,8 +39,13 @@ export function Footer({ rows, layout, onDone }: FooterProps): ReactElement {
   };
 
   async function save(panel: HTMLElement): Promise<void> {
-    const inserted = rows instanceof NewRow ? await rows.insert() : undefined;
-    if ([...session.problems.keys()].some((path) => path !== GENERAL) || session.summary.errors.length > 0) {
+    const reading = panel.querySelector<HTMLInputElement>('input[type="file"]:invalid');
+    if (reading) throw new StoreError(INPUT_ERROR, reading.validationMessage);
+    const hasMarkedField = (): boolean => [...session.problems.keys()].some((path) => path !== GENERAL);
+    // The marked fields say it better than a message with the generated key.
+    const unlessMarked = (error: unknown) => (hasMarkedField() ? undefined : Promise.reject(error));
+    const inserted = rows instanceof NewRow ? await rows.insert().catch(unlessMarked) : undefined;
+    if (hasMarkedField() || session.summary.errors.length > 0) {
       panel.querySelector<HTMLElement>('[aria-invalid="true"]')?.focus();
       throw new StoreError(INPUT_ERROR, texts.fixErrors);
     }

@@ -117,7 +117,8 @@ function scalarOf(text: string, { leaf, node }: Property): Tree {
 function SharedText(input: InputProps): ReactElement {
   const { texts } = usePanel();
   const { rows, state } = input;
-  if (rows.isNew || state.readOnly) return <TextInput {...input} />;
+  // An `OnDemandStore` has the text as a string, without its Yjs updates.
+  if (rows.isNew || state.readOnly || rows.session.options.onDemand) return <TextInput {...input} />;
   if (rows.paths.length > 1) return <span className="sl-hint">{texts.oneRowOnly}</span>;
   return <SharedTextInput {...input} />;
 }

@@ -22,6 +22,8 @@ export interface PropertyPanelProps {
   draft?: Draft | undefined;
   /** Called after OK has sent the draft, or Cancel has discarded it. `inserted`: the path of a new row. */
   onDone?: (result: 'saved' | 'cancelled', inserted?: string) => void;
+  /** Called when the upload of a file begins. Without `device`, keep the store open until the promise settles. */
+  onUpload?: (uploaded: Promise<void>) => void;
   /** Makes all fields read-only, even if the user may write them. */
   readOnly?: boolean;
   /** Default: the language of the page. */

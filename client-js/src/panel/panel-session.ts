@@ -32,6 +32,7 @@ export class PanelSession {
   /** The path of the field that has the focus. */
   focused: string | undefined;
   presence: NonNullable<FieldOptions['presence']>;
+  onUpload: PropertyPanelProps['onUpload'];
   private readonly listeners = new Callbacks<[]>();
   private readonly rights = new Map<string, boolean>();
   private summarized: { draft: Draft; source: ObservableValue<DraftSummary>; stop: Unsubscribe } | undefined;

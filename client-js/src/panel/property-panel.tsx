@@ -42,6 +42,9 @@ export function PropertyPanel(props: PropertyPanelProps): ReactElement {
     session.presence = presence ?? defaultPresence(store);
     session.changed();
   }, [session, presence, store]);
+  useEffect(() => {
+    session.onUpload = props.onUpload;
+  });
   const hide = useStable(props.hide ?? []);
   const inputs = useStable(props.inputs ?? {});
   const ownTexts = useStable(props.texts ?? {});
@@ -197,9 +200,9 @@ function placesOf(document: Record<string, unknown>, paths: readonly string[]): 
     : places.slice(0, 1);
 }
 
-/** Loads the rows with their nested lists into an `OnDemandStore`. Returns true until that has ended. */
+/** Loads the rows with their nested lists, unless all are hidden, into an `OnDemandStore`. Returns true until that has ended. */
 function useOnDemandRows(places: readonly Place[]): boolean {
-  const { session } = usePanel();
+  const { session, hide } = usePanel();
   const { onDemand } = session.options;
   const generation = useLive(() => onDemand?.generation);
   const [loaded, setLoaded] = useState<readonly Place[]>();
@@ -207,12 +210,15 @@ function useOnDemandRows(places: readonly Place[]): boolean {
   useEffect(() => {
     if (onDemand === undefined) return;
     session.run(GENERAL, async () => {
-      const loads = places
-        .filter(isInRow)
-        .map(({ table, key }) => onDemand.prepare([['u', table.name, key, {}]], true));
+      const loads = places.filter(isInRow).map(({ table, key }) =>
+        onDemand.prepare(
+          [['u', table.name, key, {}]],
+          table.children.some((list) => !hide.includes(list.table.name)),
+        ),
+      );
       await Promise.all(loads).finally(() => setLoaded(places));
     });
-  }, [session, onDemand, generation, places]);
+  }, [session, onDemand, generation, places, hide]);
   return onDemand !== undefined && places.length > 0 && loaded !== places;
 }
 
