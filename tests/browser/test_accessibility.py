@@ -4,31 +4,14 @@ from __future__ import annotations
 
 import pytest
 from playwright.sync_api import Page, expect
+from tests.support.scene_editor import Scene
 
 from tests.browser.conftest import TIMEOUT, Open
-from tests.support.scene_editor import Scene
-from tests.support.server_process import ROOT, RunningServer
+from tests.support.accessibility import serious_violations
+from tests.support.server_process import RunningServer
 
-AXE = (ROOT / "node_modules/axe-core/axe.min.js").read_text()
 #: Maximum number of Tab presses from anywhere to anywhere: twice the number of focusable elements.
 MAX_TABS = 600
-
-
-#: axe must wait for fade-ins, which change the colours.
-STILL = """() => Promise.allSettled(document.getAnimations()
-    .filter((each) => Number.isFinite(each.effect.getComputedTiming().endTime)).map((each) => each.finished))"""
-
-
-def serious_violations(page: Page, where: str) -> list[tuple[str, str, list[str]]]:
-    page.evaluate(STILL)
-    if not page.evaluate("() => 'axe' in window"):
-        page.evaluate(AXE)
-    found = page.evaluate("() => axe.run(document, { resultTypes: ['violations'] })")["violations"]
-    return [
-        (where, rule["id"], [node["html"][:160] for node in rule["nodes"][:3]])
-        for rule in found
-        if rule["impact"] in ("serious", "critical")
-    ]
 
 
 @pytest.mark.parametrize(("theme", "language"), [("dark", "zh"), ("light", "en")])

@@ -16,7 +16,7 @@ from playwright.sync_api import Locator, Page, expect
 from sharelite.access.auth import Identity
 from sharelite.app import create_app
 from tests.browser.conftest import TIMEOUT, Open
-from tests.browser.test_accessibility import serious_violations
+from tests.support.accessibility import serious_violations
 from tests.support.server_thread import TEXT, ServerThread
 from tests.support.waiting import wait_for
 from tests.support.web_console import (

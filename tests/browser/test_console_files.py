@@ -10,8 +10,8 @@ import pytest
 from playwright.sync_api import Locator, Page, Route, expect
 
 from tests.browser.conftest import TIMEOUT, Open
-from tests.browser.test_accessibility import serious_violations
 from tests.browser.test_console_roles import sign_in
+from tests.support.accessibility import serious_violations
 from tests.support.project_assets import AssetFiles, ProjectAssets
 from tests.support.sample_files import SITE, choose, drop, gltf_folder, landscape, write_files
 from tests.support.server_thread import ServerThread

@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from tests.browser.conftest import TIMEOUT, Open
-from tests.browser.test_accessibility import serious_violations
+from tests.support.accessibility import serious_violations
 from tests.support.building_site import MARKER, OWNER, create_site
 from tests.support.server_thread import ServerThread
 from tests.support.tenants import Caller, login

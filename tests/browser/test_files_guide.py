@@ -13,7 +13,7 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from tests.browser.conftest import TIMEOUT, Open
-from tests.browser.test_accessibility import serious_violations
+from tests.support.accessibility import serious_violations
 from tests.support.command_line import output_of
 from tests.support.project_assets import AssetFiles, ProjectAssets
 from tests.support.sample_files import SITE, choose, drop, gltf_folder, landscape, write_files
