@@ -3,3 +3,4 @@ export { pluginHost, type PluginHost, type WindowChannel } from './store/plugin-
 export type { AddedMutation, WriteRequest, WriteResult } from './store/writing.js';
 export type { Change, Operation, ServerCommit, Writer } from './core/core-types.js';
 export { changedPaths } from './paths/build-paths.js';
+export { SimulatedNetwork, type NetworkConditions } from './devtools/simulated-network.js';

@@ -7,8 +7,11 @@ import type { NamedBlob } from './manifest.js';
 /** TypeScript's DOM library does not declare that a folder can be listed. */
 type FolderHandle = FileSystemDirectoryHandle & { values(): AsyncIterable<FolderHandle | FileSystemFileHandle> };
 
-/** Rejects with StoreError. */
-export async function filesOf(input: AssetInput, name: string | undefined): Promise<NamedBlob[]> {
+/**
+ * The paths and contents that `Assets.add` would find, for example to sort a drop into several assets. Call it before
+ * the first `await` of a drop handler. Rejects with StoreError.
+ */
+export async function filesOf(input: AssetInput, name?: string): Promise<NamedBlob[]> {
   if (typeof input !== 'object' || input === null) throw invalid(`expected a file or a folder, got ${String(input)}`);
   // Not `instanceof`, because files may come from another frame. In a map of paths, each of these would be a Blob.
   const { size, slice, kind, dropEffect, length } = input as Record<string, unknown>;

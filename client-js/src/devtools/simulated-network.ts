@@ -4,12 +4,14 @@ import { Callbacks } from '../callbacks.js';
 import { createPlatform, type Platform } from '../sync/platform.js';
 import type { Transport, TransportListener } from '../sync/transport.js';
 
+/** What a `SimulatedNetwork` does to requests and messages. */
 export interface NetworkConditions {
   isOffline: boolean;
   /** Milliseconds added to each round trip. */
   latency: number;
 }
 
+/** A network that you can cut or slow down, as the inspector does. Pass its `platform` to `openStoreOn`. */
 export class SimulatedNetwork {
   conditions: NetworkConditions = { isOffline: false, latency: 0 };
   /** For `openStoreOn`. */
@@ -27,7 +29,7 @@ export class SimulatedNetwork {
       fetch: async (url, init) => {
         const { latency } = this.conditions;
         if (latency > 0) await new Promise<void>((resolve) => this.real.timers.after(latency, resolve));
-        if (this.conditions.isOffline) throw new TypeError('the inspector simulates being offline');
+        if (this.conditions.isOffline) throw new TypeError('the simulated network is offline');
         // Not `real.fetch`: the store adds the time limits itself.
         return (overrides.fetch ?? fetch)(url, init);
       },
@@ -38,9 +40,16 @@ export class SimulatedNetwork {
     };
   }
 
+  /** Takes effect at once: going offline closes the connection. */
   set(changes: Partial<NetworkConditions>): void {
     this.apply({ ...this.conditions, ...changes });
     this.onSet.emit();
+  }
+
+  /** Calls back when the conditions were set, also by another window. */
+  subscribe(callback: () => void): Unsubscribe {
+    const stops = [this.onOffline.add(callback), this.onOnline.add(callback)];
+    return () => stops.forEach((stop) => stop());
   }
 
   /** Keeps the conditions the same in all windows that use this name. */
