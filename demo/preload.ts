@@ -1,35 +1,32 @@
 /**
- * Adds preload links, so that the browser requests the engine, the page's scripts, the map data and the fonts in parallel.
- * The links follow the entry script, which requests the project: browsers load only six files at a time. Without
- * `crossorigin`, files that a script fetches would be downloaded twice.
+ * Lists what the editor needs in a `<template>` of preload links, so that the browser requests it all in parallel.
+ * `main.ts` activates them after it has requested the project; the list of sites does without. Without `crossorigin`,
+ * files that a script fetches would be downloaded twice.
  */
 import type { HtmlTagDescriptor, Plugin, Rolldown } from 'vite';
 
 type Bundle = Rolldown.OutputBundle;
 
-/** Source modules whose chunks are preloaded: the device store, SQLite, the engine for patterns and the page. */
-const PRELOADED_MODULES = /device\/device|engine\/sqlite-wasm-browser|pattern-engine|src\/app\/page\./;
-const FETCHED = /\.wasm$|\.png$|\.bin$/;
-/** The font subsets that place names need; see App.tsx. */
-const FONTS = /inter-(latin|latin-ext|vietnamese)-wght/;
+/** Source modules whose chunks are preloaded: the device store, SQLite, the engine for patterns and the editor. */
+const PRELOADED_MODULES = /device\/device|engine\/sqlite-wasm-browser|pattern-engine|src\/app\/(Root|Workspace)\./;
 
 export function preload(): Plugin {
   return {
     name: 'preload',
-    transformIndexHtml: { order: 'post', handler: (_, { bundle }) => (bundle ? tags(bundle) : []) },
+    transformIndexHtml: {
+      order: 'post',
+      handler: (_, { bundle }) =>
+        bundle ? [{ tag: 'template', attrs: { id: 'preload' }, children: links(bundle), injectTo: 'head' }] : [],
+    },
   };
 }
 
-function tags(bundle: Bundle): HtmlTagDescriptor[] {
-  const fetched = Object.keys(bundle).filter((file) => FETCHED.test(file) && !file.includes('sql-wasm'));
-  const engine = fetched.filter((file) => file.endsWith('.wasm'));
-  const rest = fetched.filter((file) => !file.endsWith('.wasm'));
-  const fonts = Object.keys(bundle).filter((file) => FONTS.test(file));
+function links(bundle: Bundle): HtmlTagDescriptor[] {
+  const matching = (pattern: RegExp): string[] => Object.keys(bundle).filter((file) => pattern.test(file));
   return [
-    ...engine.map((href) => link({ rel: 'preload', as: 'fetch', href })),
+    ...matching(/sqlite3.*\.wasm$/).map((href) => link({ rel: 'preload', as: 'fetch', href })),
     ...preloadedChunks(bundle).map((href) => link({ rel: 'modulepreload', href })),
-    ...rest.map((href) => link({ rel: 'preload', as: 'fetch', href })),
-    ...fonts.map((href) => link({ rel: 'preload', as: 'font', type: 'font/woff2', href })),
+    ...matching(/inter-latin-wght/).map((href) => link({ rel: 'preload', as: 'font', type: 'font/woff2', href })),
   ];
 }
 
@@ -49,6 +46,5 @@ function preloadedChunks(bundle: Bundle): string[] {
 
 const link = (attrs: Record<string, string>): HtmlTagDescriptor => ({
   tag: 'link',
-  injectTo: 'head',
   attrs: { ...attrs, href: `./${attrs['href']}`, crossorigin: '' },
 });

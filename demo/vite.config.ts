@@ -12,10 +12,13 @@ const WORKER = 'service-worker.js';
 /** The folder that the server serves at /demo. */
 const OUT = '../server/static/demo';
 
+/** Not needed to start offline: the other engine, the read-only view, and the fonts of other scripts. */
+const OPTIONAL = /^(sql-wasm|sqljs|viewer|inter-(?!latin-wght))/;
+
 /** The built files for the service worker, which is built after them. `revision`: null if the name has a hash. */
 function builtFiles(): { url: string; revision: string | null }[] {
   const files = readdirSync(OUT, { recursive: true, withFileTypes: true }).filter(
-    (file) => file.isFile() && file.name !== WORKER,
+    (file) => file.isFile() && file.name !== WORKER && !OPTIONAL.test(file.name),
   );
   return files.map((file) => {
     const path = join(file.parentPath, file.name);

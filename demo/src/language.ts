@@ -18,3 +18,6 @@ export function t(text: keyof typeof CHINESE, values: Record<string, string | nu
   const translated = language.get() === 'zh' ? CHINESE[text] : text;
   return translated.replace(/\{(\w+)\}/g, (_, name: string) => values[name]!.toLocaleString(language.get()));
 }
+
+export const formatTime = (at: number): string =>
+  new Date(at).toLocaleString(language.get(), { month: 'short', day: 'numeric', hour: 'numeric', minute: '2-digit' });

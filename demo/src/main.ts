@@ -1,33 +1,24 @@
-/** Entry point. Requests the project immediately and loads the page in parallel. */
-import { openFromAddress } from './open';
+/** Entry point. Requests the project at once, and loads the page that the address asks for in parallel. */
+import { address } from './address';
+import { openProject } from './open';
+import { link } from './signIn';
 import '@fontsource-variable/inter/wght.css';
 import './style.css';
+import './app/app.css';
 
-/**
- * Building the page keeps the processor busy, so the project's file is requested first, but the page does not wait
- * longer than this.
- */
-const TIMEOUT_MS = 150;
+const project = link?.project ?? address.get('project');
+if (project) {
+  const opened = openProject(project);
+  const isPanel = address.has('panel');
+  if (!isPanel) document.head.append(document.querySelector<HTMLTemplateElement>('#preload')?.content ?? '');
+  const page = isPanel ? import('./app/PanelWindow') : import('./app/Workspace');
+  const loaded = Promise.all([page, opened]).then(([{ createPage }, opened]) => createPage(opened));
+  // A failure may come before the code that shows it.
+  loaded.catch(() => undefined);
+  void import('./app/Root').then(({ show }) => show(loaded));
+} else {
+  void import('./app/Root').then(({ show }) => show(import('./app/Sites').then(({ Sites }) => Sites)));
+}
 
-const address = new URLSearchParams(location.search);
-let onRequested = (): void => undefined;
-const downloading = new Promise<void>((resolve) => {
-  onRequested = resolve;
-});
-const page = Promise.race([downloading, new Promise((resolve) => setTimeout(resolve, TIMEOUT_MS))]).then(
-  () => import('./app/page'),
-);
-const opened = openFromAddress(address, onRequested);
-opened.then(
-  ({ store }) =>
-    window.addEventListener('pagehide', (event) => {
-      if (!event.persisted) store.close();
-    }),
-  () => undefined,
-); // App shows the error
-if (import.meta.env.PROD && 'serviceWorker' in navigator)
-  // available only with HTTPS or on localhost
-  void page
-    .then(() => navigator.serviceWorker.register('service-worker.js'))
-    .catch((error: unknown) => console.warn('The demo will not start offline:', error));
-void page.then(({ show }) => show(opened));
+// Pasting a link into the address bar changes only the fragment.
+addEventListener('hashchange', () => location.reload());

@@ -1,46 +1,38 @@
 /**
- * The access token of this browser tab. It survives reloads, is passed to panel windows, and is removed with the tab.
+ * Who the user is. An access token belongs to this browser tab: it survives reloads, is passed to panel windows, and is
+ * removed with the tab. A link in the address takes its place.
  */
+import { readLink, type OpenOptions } from 'sharelite';
+import { address } from './address';
+import { readStored, writeStored } from './storage';
+
 const STORAGE_KEY = 'sharelite demo token';
 /** The demo is directly below the root of its server, which may itself be below a path of a proxy. */
-const SERVER = new URL('..', document.baseURI).href;
+const url = new URL('..', document.baseURI).href;
 
-const token = read();
+const ownToken = readStored(STORAGE_KEY, 'sessionStorage');
+export const link = readLink();
 
-/** The server, project and token, as options for the client's functions. */
-export function clientOptions(project: string): { url: string; project: string; token?: string } {
-  return { url: SERVER, project, ...(token === undefined ? {} : { token }) };
-}
+/** The server and the user's token, as options for the client's functions. */
+export const ownOptions: { url: string; token?: string } = ownToken ? { url, token: ownToken } : { url };
+export const clientOptions = link ? { url, token: link.token } : ownOptions;
+export const hasToken = clientOptions.token !== undefined;
 
-/** The options that name the user's copy on this device. Without a login, each `?user=` counts as another user. */
-export function deviceOptions(): { url: string; token?: string; device: true | { user: string } } {
-  const user = new URLSearchParams(location.search).get('user');
-  return token === undefined ? { url: SERVER, device: user ? { user } : true } : { url: SERVER, token, device: true };
-}
-
-/** Headers for the page's own requests. */
-export function authorization(): Record<string, string> {
-  return token === undefined ? {} : { Authorization: `Bearer ${token}` };
-}
-
-export const signedIn = (): boolean => token !== undefined;
+const user = address.get('user');
+/** Names the user's copy on this device. Without a login, each `?user=` counts as another user. */
+export const deviceOptions = {
+  ...clientOptions,
+  device: user && !hasToken ? { user } : true,
+} satisfies Partial<OpenOptions>;
 
 /** Reloads the page with another token. Unsent edits are kept. */
-export function signIn(value: string): void {
-  sessionStorage.setItem(STORAGE_KEY, value.trim());
+export function signIn(token: string): void {
+  writeStored(STORAGE_KEY, token.trim(), 'sessionStorage');
   location.reload();
 }
 
-/** Deletes the token and leaves the project. */
+/** Deletes the token and leaves the demo. */
 export function signOut(): void {
-  if (signedIn()) sessionStorage.removeItem(STORAGE_KEY);
-  location.replace(SERVER);
-}
-
-function read(): string | undefined {
-  try {
-    return sessionStorage.getItem(STORAGE_KEY) || undefined;
-  } catch {
-    return undefined;
-  } // without storage, there is no token
+  writeStored(STORAGE_KEY, '', 'sessionStorage');
+  location.replace(url);
 }

@@ -128,6 +128,8 @@ def _load(server: RemoteServer, project: DemoProject, folder: Path) -> None:
         if commit.name:
             server.request("POST", f"/v1/projects/{id}/versions", {"name": commit.name})
     meta = {"chineseTitle": project.chinese_title}
+    if origin:
+        meta["origin"] = origin
     if project.thumbnail:
         meta["thumbnail"] = reference(f"file:{project.thumbnail}")
     server.request("PATCH", f"/v1/projects/{id}", {"meta": meta})

@@ -15,11 +15,14 @@ export interface Drag {
 export class Editing {
   /** The past version that is shown instead of the current one. Editing is disabled in the meantime. */
   readonly pastVersion = new Cell<PastVersion | undefined>(undefined);
+  private readonly ownDrags = new WeakSet<Draft>();
 
   constructor(
     private readonly store: Store,
     private readonly report: (error: unknown) => void,
-  ) {}
+  ) {
+    addEventListener('focus', () => this.cancelOtherDrags());
+  }
 
   canWrite(path?: string): boolean {
     return this.pastVersion.get() === undefined && this.store.canWrite(path);
@@ -27,13 +30,16 @@ export class Editing {
 
   /** Returns false if the edit failed, which is reported to the user. */
   transact(write: Write): boolean {
+    this.cancelOtherDrags();
     const draft = this.panelDraft();
     return this.attempt(() => (draft ? draft.transact(write) : this.store.transact(write, { missing: 'skip' })));
   }
 
   startDrag(): Drag {
+    this.cancelOtherDrags();
     const parent = this.panelDraft();
     const draft = parent ? parent.draft() : this.store.draft();
+    this.ownDrags.add(draft);
     // What the panel's draft contains stays private until OK.
     const stopSharing = parent ? undefined : shareDraft(this.store, draft);
     const cancel = (): void => {
@@ -44,13 +50,19 @@ export class Editing {
     // Otherwise the user's other windows would keep the unfinished drag.
     addEventListener('pagehide', cancel);
     return {
-      write: (write) => void this.attempt(() => draft.transact(write)),
+      write: (write) => void this.attempt(() => draft.open && draft.transact(write)),
       save: () => {
         removeEventListener('pagehide', cancel);
-        if (!this.attempt(() => draft.save({ missing: 'skip' }))) cancel();
+        if (!draft.open || !this.attempt(() => draft.save({ missing: 'skip' }))) cancel();
       },
       cancel,
     };
+  }
+
+  /** A window that was killed during a drag leaves its draft behind, which would hide later edits. */
+  private cancelOtherDrags(): void {
+    for (const draft of [...this.store.drafts])
+      if (draft.name === undefined && !this.ownDrags.has(draft)) draft.cancel();
   }
 
   private panelDraft(): Draft | undefined {

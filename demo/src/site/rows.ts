@@ -24,6 +24,11 @@ export type RowIn<List extends ListName> = Project[List][number];
 /** `route` for `route/r1/points/p7`. */
 export const tableOf = (path: string): string => path.split('/')[0]!;
 
-export function nameOf({ name, chineseName }: { name: string; chineseName: string }): string {
+export interface Names {
+  name: string;
+  chineseName: string;
+}
+
+export function nameOf({ name, chineseName }: Names): string {
   return (language.get() === 'zh' && chineseName) || name;
 }
