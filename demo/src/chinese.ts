@@ -2,6 +2,33 @@
 export const CHINESE = {
   // Views and tools
   Select: '选择',
+  Tools: '工具',
+  Annotate: '标注',
+  Measure: '测量',
+  Draw: '绘制',
+  'Plan a route': '规划路线',
+  Clip: '剖切',
+  'Clipping box': '剖切框',
+  Move: '移动',
+  Rotate: '旋转',
+  Resize: '缩放',
+  'Zoom to fit': '缩放至合适大小',
+  'Colour by status': '按状态着色',
+  '3D view': '三维视图',
+  'Plan view': '平面视图',
+  'Face north': '朝向正北',
+  'Enter the panorama “{name}”': '进入全景“{name}”',
+  'Back to the site': '返回工地',
+  'Cannot show all of “{name}”.': '无法完整显示“{name}”。',
+  '“{name}” has not been uploaded yet.': '“{name}”尚未上传完成。',
+  'The file cannot be read.': '无法读取该文件。',
+  'The file {name} is missing. Add the whole folder.': '缺少文件 {name}。请添加整个文件夹。',
+  'The server answered with status {status}.': '服务器返回了状态码 {status}。',
+  'It uses {extension}. Export it without that compression.': '该文件使用了 {extension}。请在导出时关闭这种压缩。',
+  'The 3D view needs WebGL 2. Turn on hardware acceleration, or use another browser.':
+    '三维视图需要 WebGL 2。请开启硬件加速，或换用其他浏览器。',
+  'The graphics card was reset. The view returns in a moment; otherwise, reload the page.':
+    '显卡已重置。视图稍后会恢复；如未恢复，请刷新页面。',
 
   // Annotations, drawings, routes and the storyboard
   Storyboard: '故事板',

@@ -2,7 +2,9 @@
 import type { Unsubscribe } from 'sharelite';
 import { Box3, Scene } from 'three';
 import { Cell } from '../cell';
-import { Viewport } from './viewport';
+import { type Site, tableOf } from '../site/rows';
+import { Clipping } from './clipping';
+import { type Projection, Viewport } from './viewport';
 
 /** What a shot of the storyboard shows, in this window only. `hidden`: paths of layers and storeys. `clip`: an id. */
 export interface Staging {
@@ -10,16 +12,30 @@ export interface Staging {
   clip: string | undefined;
 }
 
+/** A layer that is not complete. `opening`: its bounds are not known yet. `missing`: the server lacks its file. */
+export type Load =
+  { state: 'opening' | 'streaming' | 'missing'; progress: number } | { state: 'failed'; error: unknown };
+
 type ViewportFeature = (viewport: Viewport) => Unsubscribe;
 
 export class Stage {
   readonly scene = new Scene();
+  readonly clipping = new Clipping();
   /** The first is the main one, which has a perspective camera. */
   readonly viewports = new Cell<readonly Viewport[]>([]);
   readonly staging = new Cell<Staging | undefined>(undefined);
+  /** Replaces `site.colorBy` in this window, for users who may not change it. */
+  readonly colorBy = new Cell<Site['colorBy'] | undefined>(undefined);
+  readonly gizmoMode = new Cell<'translate' | 'rotate' | 'scale'>('translate');
+  /** The path of the layer that the user has entered. */
+  readonly panorama = new Cell<string | undefined>(undefined);
+  /** By the path of the layer. */
+  readonly loads = new Cell<ReadonlyMap<string, Load>>(new Map());
   /** Called before each frame with the seconds since the last. Frames are drawn for as long as there is one. */
   readonly animations = new Set<(seconds: number) => void>();
-  /** The bounds of a row, by its table. Without an entry, its `position` counts. */
+  /** Called when the cameras have moved and the frame is about to be drawn. */
+  readonly beforeDraw = new Set<() => void>();
+  /** The bounds of a row, by its table. The entry `*` is for rows that have no others. */
   readonly bounds = new Map<string, (path: string) => Box3 | undefined>();
   /** What tests can ask about the things that are really drawn; see `window.__site`. */
   readonly probes: Record<string, (...args: never[]) => unknown> = {};
@@ -29,17 +45,29 @@ export class Stage {
 
   /** Whether all is loaded and drawn, and nothing moves. */
   get isStill(): boolean {
-    return this.request === 0;
+    const isLoading = [...this.loads.get().values()].some(({ state }) => state === 'opening' || state === 'streaming');
+    return this.request === 0 && !isLoading;
   }
 
-  /** Asks for a frame. */
+  /** Asks for a frame in all viewports. */
   readonly invalidate = (): void => {
+    for (const viewport of this.viewports.get()) viewport.invalidate();
+  };
+
+  /** Like `invalidate`, after a change to something that casts shadows. */
+  readonly invalidateShadows = (): void => {
+    for (const { renderer } of this.viewports.get()) renderer.shadowMap.needsUpdate = true;
+    this.invalidate();
+  };
+
+  /** Calls `animations` and `beforeDraw`, and draws the viewports that need it. */
+  readonly requestFrame = (): void => {
     this.request ||= requestAnimationFrame((now) => this.frame(now));
   };
 
-  /** Returns a function that removes it again. */
-  addViewport(element: HTMLElement): Unsubscribe {
-    const viewport = new Viewport(element, this.scene, this.invalidate);
+  /** Returns a function that removes it again. Throws if the browser has no WebGL. */
+  addViewport(element: HTMLElement, projection: Projection = 'perspective'): Unsubscribe {
+    const viewport = new Viewport(element, this, projection);
     this.viewports.set([...this.viewports.get(), viewport]);
     for (const [feature, cleanups] of this.features) cleanups.set(viewport, feature(viewport));
     return () => {
@@ -62,30 +90,77 @@ export class Stage {
     };
   }
 
+  /** Whether a layer or storey is shown. A shot overrides what the rows say. */
+  shows(path: string, { visible }: { visible: boolean }): boolean {
+    const staging = this.staging.get();
+    return staging ? !staging.hidden.includes(path) : visible;
+  }
+
+  /** The box around some rows; empty if they have no place. `site` stands for all that is visible. */
+  boundsOf(paths: readonly string[]): Box3 {
+    const box = new Box3();
+    for (const path of paths)
+      box.union(this.bounds.get(tableOf(path))?.(path) ?? this.bounds.get('*')?.(path) ?? new Box3());
+    return box;
+  }
+
+  /** The bounds of a layer as soon as its file is open; undefined if it cannot be opened, or is deleted before. */
+  boundsOfLayer(path: string): Promise<Box3 | undefined> {
+    return new Promise((resolve) => {
+      const check = (): void => {
+        const state = this.loads.get().get(path)?.state;
+        if (state === 'opening' || state === 'missing') return;
+        stop();
+        resolve(this.bounds.get('layer')?.(path));
+      };
+      const stop = this.loads.watch(check);
+      check();
+    });
+  }
+
   /** Moves the cameras to some rows. */
   frameRows(paths: readonly string[]): void {
-    const box = new Box3();
-    for (const path of paths) box.union(this.bounds.get(path.split('/')[0]!)?.(path) ?? new Box3());
-    if (box.isEmpty()) return;
-    for (const { controls } of this.viewports.get()) void controls.fitToBox(box, true);
+    const box = this.boundsOf(paths);
+    for (const viewport of this.viewports.get()) viewport.frame(box);
   }
 
   /** A small picture of the main viewport, for the list of projects. */
-  thumbnail(): Promise<Blob | null> {
+  async thumbnail(): Promise<Blob | null> {
     const [main] = this.viewports.get();
-    main?.draw();
-    return new Promise((resolve) => (main ? main.renderer.domElement.toBlob(resolve, 'image/jpeg') : resolve(null)));
+    if (!main) return null;
+    const [width, height] = [480, 300];
+    const context = new OffscreenCanvas(width, height).getContext('2d')!;
+    const backdrop = context.createLinearGradient(0, 0, 0, height);
+    for (const [offset, name] of ['--sky', '--horizon'].entries())
+      backdrop.addColorStop(offset, getComputedStyle(main.element).getPropertyValue(name));
+    context.fillStyle = backdrop;
+    context.fillRect(0, 0, width, height);
+    // The browser clears the canvas once it has shown a frame.
+    main.draw();
+    const source = main.renderer.domElement;
+    const scale = Math.max(width / source.width, height / source.height);
+    context.imageSmoothingQuality = 'high';
+    context.setTransform(scale, 0, 0, scale, width / 2, height / 2);
+    context.drawImage(source, -source.width / 2, -source.height / 2);
+    return context.canvas.convertToBlob({ type: 'image/jpeg', quality: 0.85 });
   }
 
   private frame(now: number): void {
-    this.request = 0;
     const seconds = (now - (this.lastFrame ?? now - 16)) / 1000;
-    for (const animate of [...this.animations]) animate(seconds);
-    for (const viewport of this.viewports.get()) {
-      if (viewport.controls.update(seconds)) this.invalidate();
-      viewport.draw();
+    const viewports = this.viewports.get();
+    let isMoving = this.animations.size > 0;
+    try {
+      if (isMoving) this.invalidate();
+      for (const animate of [...this.animations]) animate(seconds);
+      for (const viewport of viewports) isMoving = viewport.moveCamera(seconds) || isMoving;
+      this.scene.updateMatrixWorld();
+      for (const listener of this.beforeDraw) listener();
+    } finally {
+      // Only now, because this frame shows what the listeners have changed.
+      this.request = 0;
     }
-    if (this.animations.size > 0) this.invalidate();
-    this.lastFrame = this.request === 0 ? undefined : now;
+    for (const viewport of viewports) if (viewport.isStale) viewport.draw();
+    if (isMoving || this.animations.size > 0) this.requestFrame();
+    this.lastFrame = isMoving ? now : undefined;
   }
 }
