@@ -23,6 +23,13 @@ ENGINES = ("sqlite-wasm", "sqljs")
 ENGINES_OF_MAPS = ("sqlite-wasm", pytest.param("sqljs", marks=pytest.mark.long))
 #: Default timeout in milliseconds, for a busy machine without a GPU.
 TIMEOUT = 60_000
+#: Without a GPU, antialiasing triples the time of a frame.
+NO_ANTIALIASING = """{
+    const { getContext } = HTMLCanvasElement.prototype;
+    HTMLCanvasElement.prototype.getContext = function (type, options) {
+        return getContext.call(this, type, { ...options, antialias: false });
+    };
+}"""
 Open = Callable[[str], Page]
 
 
@@ -48,6 +55,7 @@ def window_opener(chromium: Browser) -> Iterator[Open]:
         context = chromium.new_context(viewport={"width": 1100, "height": 640}, reduced_motion="reduce")
         contexts.append(context)
         context.add_init_script("delete Crypto.prototype.randomUUID")  # as on pages without HTTPS
+        context.add_init_script(NO_ANTIALIASING)
         page = context.new_page()
         page.set_default_timeout(TIMEOUT)
         page.on("pageerror", lambda error: faults.append(f"{address}: {error}"))

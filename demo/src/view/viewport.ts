@@ -44,7 +44,7 @@ const { ACTION } = CameraControls;
 const reducedMotion = matchMedia('(prefers-reduced-motion: reduce)');
 
 export class Viewport {
-  readonly renderer = createRenderer();
+  readonly renderer = new WebGLRenderer({ antialias: true, alpha: true });
   readonly camera: PerspectiveCamera | OrthographicCamera;
   readonly controls: CameraControls;
   /** Drawn on top of the scene, in this viewport only. */
@@ -248,16 +248,6 @@ export class Viewport {
     if (this.frames > 0) this.draw();
     this.stage.requestFrame();
   }
-}
-
-/** Without a graphics card, antialiasing would triple the time of a frame. */
-function createRenderer(): WebGLRenderer {
-  const canvas = document.createElement('canvas');
-  const context =
-    canvas.getContext('webgl2', { antialias: true, failIfMajorPerformanceCaveat: true }) ??
-    canvas.getContext('webgl2', { antialias: false });
-  if (!context) throw new Error('WebGL 2 is not available');
-  return new WebGLRenderer({ canvas, context });
 }
 
 const lineage = (object: Object3D): Object3D[] => [object, ...(object.parent ? lineage(object.parent) : [])];

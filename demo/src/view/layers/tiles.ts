@@ -16,6 +16,8 @@ import { PointStyle } from './points';
 const POINT_GAP = 1 / 250;
 /** The resolution that the level of detail is chosen for, so that a large screen reads no more than a small one. */
 const HEIGHT = 800;
+/** While tiles arrive, they are drawn in batches, because each frame also redraws the shadows. */
+const REDRAW_MS = 1000;
 
 export const openTiles: Opener = async (stage, files, report) => {
   const tiles = new TilesRenderer(files.url);
@@ -38,7 +40,10 @@ export const openTiles: Opener = async (stage, files, report) => {
   };
   tiles.addEventListener('load-model', ({ scene }) => prepare(scene));
   tiles.addEventListener('needs-update', stage.requestFrame);
-  tiles.addEventListener('tile-visibility-change', stage.invalidateShadows);
+  let changedAt: number | undefined;
+  tiles.addEventListener('tile-visibility-change', () => {
+    changedAt ??= performance.now();
+  });
   tiles.addEventListener('load-error', ({ error }) => {
     failure = error;
     stage.requestFrame();
@@ -53,6 +58,10 @@ export const openTiles: Opener = async (stage, files, report) => {
       tiles.update();
       const errors = [...tiles.visibleTiles].map(({ geometricError }) => geometricError);
       style.spacing = errors.length > 0 ? Math.min(...errors) * layer.scale : 0;
+    }
+    if (changedAt !== undefined && (tiles.loadProgress === 1 || performance.now() - changedAt > REDRAW_MS)) {
+      changedAt = undefined;
+      stage.invalidateShadows();
     }
     const progress = failure ? -1 : tiles.loadProgress;
     if (progress === lastProgress) return;
