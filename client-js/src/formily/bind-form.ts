@@ -103,8 +103,8 @@ class FormBinding implements BoundForm {
   private serverErrors: readonly ValidationError[] = [];
   /** True while a value from the store is set in the form, so that it is not written back. */
   private isSyncing = false;
-  /** Address of the field whose input is being stored. It keeps showing what the user typed. */
-  private typingAddress: string | undefined;
+  /** The place whose input is being stored. */
+  private writing: FormPlace | undefined;
   private focusedField: GeneralField | undefined;
   /** The patterns that the user's rights have given to fields. */
   private readonly patterns = new WeakMap<GeneralField, FormPatternTypes | undefined>();
@@ -236,8 +236,8 @@ class FormBinding implements BoundForm {
     if (place === undefined) return;
     const { path, address, node } = place;
     const hadErrors = this.inputErrors.delete(address) || field.selfErrors.length > 0;
-    const outer = this.typingAddress;
-    if (node.kind !== 'list') this.typingAddress = address;
+    const outer = this.writing;
+    this.writing = place;
     try {
       const value = treeOf(node, this.form.getValuesIn(address)) ?? null;
       // formily reports changes late while it batches them, also those that came from the store.
@@ -252,7 +252,7 @@ class FormBinding implements BoundForm {
       if (!(error instanceof StoreError)) throw error;
       this.inputErrors.set(address, { code: error.code, message: error.errors[0]?.message ?? error.message, path });
     } finally {
-      this.typingAddress = outer;
+      this.writing = outer;
     }
     this.updateFields();
     if (!field.active && (field.value === undefined || field.value === null)) this.showStored(field);
@@ -266,7 +266,8 @@ class FormBinding implements BoundForm {
   }
 
   private show(address: string, value: unknown): void {
-    if (address === this.typingAddress) return;
+    // A field keeps showing what the user typed, but a list needs the keys of its new items.
+    if (address === this.writing?.address && this.writing.node.kind !== 'list') return;
     const shown: unknown = this.form.getValuesIn(address);
     if (sameTree(value, shown) && !(shown instanceof Error)) return;
     for (const known of this.inputErrors.keys())
@@ -334,8 +335,11 @@ class FormBinding implements BoundForm {
   }
 
   private updateFields(): void {
+    // A write notifies several times, and updates the fields once at its end.
+    if (this.writing !== undefined) return;
     const snapshot = this.snapshot();
-    this.form.query('*').forEach((field) => this.updateField(field, snapshot));
+    // Moving the items of a list leaves gaps.
+    for (const field of Object.values(this.form.fields)) if (field) this.updateField(field, snapshot);
   }
 
   private updateField(field: GeneralField, { conflicts, errors }: Snapshot): void {

@@ -21,7 +21,7 @@ import { textsOf } from '../language.js';
 import { Vector } from './decorators.js';
 
 /** The props that formily and the schema give to every input. */
-export interface InputProps<T> {
+export interface FormilyInputProps<T> {
   value?: T | null;
   onChange(value: T | null): void;
   onFocus(): void;
@@ -31,7 +31,7 @@ export interface InputProps<T> {
   'aria-label'?: string;
 }
 
-type NumberProps = Omit<InputNumberProps<number>, keyof InputProps<never>>;
+type NumberProps = Omit<InputNumberProps<number>, keyof FormilyInputProps<never>>;
 
 const ROW = { display: 'flex', alignItems: 'center', gap: 12 };
 
@@ -43,7 +43,7 @@ export const ArrayCards = ArrayBase.mixin(
 );
 
 /** A slider with its number. */
-export function Slider({ style, ...props }: InputProps<number> & NumberProps): ReactElement {
+export function Slider({ style, ...props }: FormilyInputProps<number> & NumberProps): ReactElement {
   const { value, min = 0, max = 100, onChange, onFocus, onBlur } = props;
   // The default is the power of ten that gives 100 to 1,000 steps.
   const step = Number(props.step ?? Number(`1e${Math.floor(Math.log10(max - min || 1)) - 2}`));
@@ -73,7 +73,7 @@ export function NumberArray({
   value,
   onChange,
   ...props
-}: InputProps<(number | null)[]> & NumberProps & { length: number }): ReactElement {
+}: FormilyInputProps<(number | null)[]> & NumberProps & { length: number }): ReactElement {
   const numbers = Array.from({ length }, (_, index) => (Array.isArray(value) ? (value[index] ?? null) : null));
   const inputs = numbers.map((number, index) => {
     const name = 'XYZW'[index];
@@ -94,7 +94,10 @@ export function NumberArray({
 }
 
 /** A colour as `#rrggbb`, to pick or to type. */
-export function ColorPicker({ allowClear, ...props }: InputProps<string> & { allowClear?: boolean }): ReactElement {
+export function ColorPicker({
+  allowClear,
+  ...props
+}: FormilyInputProps<string> & { allowClear?: boolean }): ReactElement {
   const { value, onChange } = props;
   const { token } = theme.useToken();
   const disabled = props.disabled || props.readOnly;
@@ -122,7 +125,7 @@ export function ColorPicker({ allowClear, ...props }: InputProps<string> & { all
 }
 
 /** Any JSON value, as text. Text that is not JSON becomes an Error, which `bindForm` shows and does not store. */
-export function JsonInput({ value, onChange, ...props }: InputProps<unknown>): ReactElement {
+export function JsonInput({ value, onChange, ...props }: FormilyInputProps<unknown>): ReactElement {
   const { token } = theme.useToken();
   const [typed, setTyped] = useState<{ text: string; value: unknown }>();
   const isTyped = typed?.value instanceof Error ? typed.value === value : sameTree(typed?.value ?? null, value ?? null);
@@ -157,7 +160,7 @@ function parseJson(text: string): unknown {
 }
 
 /** Bytes as base64 text, to type or to load from a file. */
-export function BytesInput(props: InputProps<string>): ReactElement {
+export function BytesInput(props: FormilyInputProps<string>): ReactElement {
   const { value, onChange } = props;
   const { token } = theme.useToken();
   const disabled = props.disabled || props.readOnly;

@@ -13,7 +13,7 @@ import { bindTextarea } from '../../text/index.js';
 import { pageLanguage } from '../language.js';
 import { childOf } from '../places.js';
 import { useFieldData } from './decorators.js';
-import type { InputProps } from './inputs.js';
+import type { FormilyInputProps } from './inputs.js';
 
 type RowKey = string | number;
 
@@ -24,7 +24,7 @@ export function ReferenceSelect({
   onChange,
   readOnly,
   ...props
-}: InputProps<RowKey> & { table: string }): ReactElement {
+}: FormilyInputProps<RowKey> & { table: string }): ReactElement {
   const store = useStore();
   const { document } = useContract();
   const language = pageLanguage();
@@ -71,7 +71,7 @@ export const AssetPicker = observer((props: AssetPickerProps) => {
 });
 
 /** A plain shared text. It is not antd's TextArea, which would overwrite the value that Yjs controls. */
-export const SharedTextArea = observer((props: InputProps<string>) => {
+export const SharedTextArea = observer((props: FormilyInputProps<string>) => {
   const { onFocus, onBlur, 'aria-label': label } = props;
   const store = useStore();
   const { path, draft } = useFieldData();
