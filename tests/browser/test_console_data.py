@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 import uuid
+from base64 import b64encode
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -12,6 +13,7 @@ from typing import Any
 import httpx
 import pytest
 from playwright.sync_api import Locator, Page, expect
+from pycrdt import Doc, Text
 
 from sharelite.access.auth import Identity
 from sharelite.app import create_app
@@ -508,12 +510,10 @@ def test_the_history_says_what_each_commit_changed(shelf: Project) -> None:  # N
     shelf.sql("UPDATE book SET author = '1' WHERE id = 'b12'")
     shelf.sql("UPDATE book SET state = 'out' WHERE id < 'b15'")
     shelf.sql("DELETE FROM book WHERE id = 'b14'")
-    shelf.sql("UPDATE book SET note = 'Signed' WHERE id = 'b13'")
     page = shelf.open("rita")
     follow(page, "History")
     expect(page.locator(".summary > span")).to_have_text(
         [
-            "Book Volume 13: Note NULL → Signed",
             "Deleted Book Volume 14",
             "3 × Book: Status",
             "Book Volume 12: Author Jane Austen → 鲁迅",
@@ -523,6 +523,21 @@ def test_the_history_says_what_each_commit_changed(shelf: Project) -> None:  # N
             "Created the project",
         ]
     )
+
+
+def test_typing_into_a_shared_text_is_a_change_of_its_property(shelf: Project) -> None:  # N16
+    text = Text()
+    document: Doc[Text] = Doc({"text": text})
+    text += "Signed"
+    update = ["i", "book.note._updates", ["b13", "u"], {"data": {"$b": b64encode(document.get_update()).decode()}}]
+    assert shelf.server.http.post(f"/v1/projects/{shelf.id}/mutations", json={"changes": [update]}).status_code == 200
+    shelf.wait_for(4)  # the server writes the text into its column
+    page = shelf.open("rita")
+    page.goto(f"{shelf.server.url}/#/projects/{shelf.id}/history?version=3")
+    summaries = page.locator(".summary > span:first-child")
+    expect(summaries.nth(0)).to_have_text("Book Volume 13: Note NULL → Signed")
+    expect(summaries.nth(1)).to_have_text("Book Volume 13: Note")
+    expect(page.locator(".change header")).to_contain_text(["Book Volume 13: Note"])
 
 
 def test_the_sql_editor_completes_names(shelf: Project) -> None:  # N6

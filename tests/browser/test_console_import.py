@@ -102,7 +102,7 @@ def test_a_spreadsheet_is_imported_and_exported(server: RunningServer, open_wind
     expect.set_options(timeout=TIMEOUT)
     page = open_window(server.url)
     drop(page, "sheet.db", database_bytes(tmp_path / "sheet.db", "CREATE TABLE t(id INTEGER PRIMARY KEY, a TEXT)"))
-    follow(page, "Sheet")
+    follow(page, "sheet")
     (tmp_path / "in.csv").write_bytes("a\r\n=北京\r\n".encode("gbk"))
     button(page, "Import CSV").click()
     page.locator("dialog [type=file]").set_input_files(tmp_path / "in.csv")

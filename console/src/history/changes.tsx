@@ -2,7 +2,7 @@
 import { useInfiniteQuery, useMutation } from '@tanstack/react-query';
 import { useMemo } from 'react';
 import type { Commit, Key, RowDifference } from 'sharelite';
-import { rowPath, tableSince, type Table } from 'sharelite/tables';
+import { keyText, rowPath, tableSince, type Table } from 'sharelite/tables';
 import { formatTime, t, userLabel } from '../app/text';
 import { useEditableStore, useLoadedRows } from '../data/editing';
 import { equalTo, hasPath, rowsHref } from '../data/rows';
@@ -12,7 +12,7 @@ import { liveKey, useProject, useSchema, type Schema } from '../project/context'
 import { Avatar, More } from '../ui/controls';
 import { ErrorMessage, notify } from '../ui/messages';
 import { restoreRow } from './restoreRow';
-import { StoredValue, wholeRow } from './summary';
+import { asTextChange, sharedTextOf, StoredValue, wholeRow } from './summary';
 
 export const PAGED = {
   initialPageParam: undefined as number | undefined,
@@ -41,7 +41,8 @@ export function Diff({ from, to }: { from: number; to: number }) {
     staleTime: 'static',
   });
   const later = Math.max(from, to);
-  const rows = query.data?.pages.flatMap(({ items }) => items);
+  const found = query.data?.pages.flatMap(({ items }) => items);
+  const rows = found && withTextChanges(schema, found, later);
   return (
     <>
       {rows?.length === 0 && <p className="soft">{t('No rows differ.')}</p>}
@@ -61,6 +62,7 @@ export function Diff({ from, to }: { from: number; to: number }) {
                 ) : (
                   <a href={rowsHref(project.id, table.name, equalTo(table.key, row.key))}>{title}</a>
                 )}
+                {table && row.text && t(': ') + columnTitle(schema, table, row.text)}
               </span>
               {row.change !== 'inserted' && (
                 <RestoreButton tableName={row.table} namedAt={later} rowKey={row.key} version={from} />
@@ -73,6 +75,24 @@ export function Diff({ from, to }: { from: number; to: number }) {
       <More query={query} />
     </>
   );
+}
+
+/** Replaces the Yjs updates of a shared text by one entry, unless its row is listed anyway. `text`: its column. */
+function withTextChanges(
+  schema: Schema,
+  rows: RowDifference[],
+  version: number,
+): (RowDifference & { text?: string })[] {
+  const idOf = ({ table, key }: RowDifference) => table + keyText(key);
+  const listed = new Set(rows.map(idOf));
+  return rows.flatMap((row) => {
+    const text = sharedTextOf(schema, tableSince(schema, row.table, version));
+    if (!text) return [row];
+    const change = asTextChange(text, row);
+    if (listed.has(idOf(change))) return [];
+    listed.add(idOf(change));
+    return [{ ...change, text: text.column }];
+  });
 }
 
 export function RowHistory({ table, rowKey }: { table: Table; rowKey: Key }) {

@@ -1,7 +1,7 @@
 /** Says in a line or a few what a commit changed. */
 import { useQuery } from '@tanstack/react-query';
 import type { ChangeGroup, CommitInfo, RowChange, Value } from 'sharelite';
-import { showLeaf, tableSince, type Table } from 'sharelite/tables';
+import { showLeaf, tableSince, type Leaf, type Table } from 'sharelite/tables';
 import { projectsClient, titleOf } from '../app/api';
 import { formatList, t } from '../app/text';
 import { columnField, columnTitle, itemTitle, unitOf } from '../data/titles';
@@ -52,6 +52,15 @@ function MergeSource({ project, version }: { project: string; version: number })
   );
 }
 
+/** The shared text whose Yjs updates are in a table. */
+export const sharedTextOf = (schema: Schema, table: string): Leaf | undefined =>
+  [...schema.tables.values()].flatMap(({ root }) => root.leaves).find(({ updates }) => updates?.name === table);
+
+/** To a user, a Yjs update is a change of the row that has the text. */
+export function asTextChange<T extends RowChange>(text: Leaf, row: T): T {
+  return { ...row, table: text.updates!.parent!.name, key: row.key.slice(0, -1), change: 'updated', old: {}, new: {} };
+}
+
 /** `table`: undefined if the contract no longer has it. */
 interface Line extends ChangeGroup {
   table: Table | undefined;
@@ -61,12 +70,9 @@ interface Line extends ChangeGroup {
 function linesOf(schema: Schema, { groups, version }: CommitInfo): Line[] {
   const lines: Line[] = [];
   for (const group of groups) {
-    const { change, key } = group.first;
+    const { change } = group.first;
     const name = tableSince(schema, group.first.table, version);
-    const text = [...schema.tables.values()]
-      .flatMap(({ root }) => root.leaves)
-      .find(({ updates }) => updates?.name === name);
-    const table = text?.updates ?? schema.tables.get(name);
+    const text = sharedTextOf(schema, name);
     const isImplied = lines.some(
       (line) =>
         line.table &&
@@ -76,10 +82,10 @@ function linesOf(schema: Schema, { groups, version }: CommitInfo): Line[] {
           : line.first.change === change),
     );
     if (isImplied) continue;
-    // To a user, the Yjs updates of a shared text are a change of its property.
-    const ofText: RowChange = { ...group.first, key: key.slice(0, -1), change: 'updated', old: {}, new: {} };
     lines.push(
-      text ? { table: table!.parent, count: 1, properties: [text.column], first: ofText } : { ...group, table },
+      text
+        ? { table: text.updates!.parent, count: 1, properties: [text.column], first: asTextChange(text, group.first) }
+        : { ...group, table: schema.tables.get(name) },
     );
   }
   return lines;
