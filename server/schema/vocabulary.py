@@ -1,7 +1,7 @@
 """The JSON Schema keywords and `x-sql` options that a contract may use.
 
 Keywords and options that are not listed here are errors. `scripts/contract_reference.py` writes the descriptions into
-docs/contract.md, whose sample contract accepts each example.
+docs/contract.md, whose sample contract accepts each example. Their translations are next to that script.
 """
 
 from __future__ import annotations

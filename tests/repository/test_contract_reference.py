@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from scripts.contract_reference import PAGE, SECTIONS, updated
+from scripts.contract_reference import CHINESE, CHINESE_PAGE, PAGE, SECTIONS, generated, updated
 from sharelite.schema.contract import Contract
 from tests.support.console_pages import FENCE, run_page
 
@@ -22,8 +22,14 @@ EXAMPLES = [
 ]
 
 
-def test_the_generated_part_is_up_to_date() -> None:
-    assert PAGE.read_text() == updated(PAGE.read_text()), "run .venv/bin/python scripts/contract_reference.py"
+@pytest.mark.parametrize("page", [PAGE, CHINESE_PAGE], ids=["en", "zh"])
+def test_the_generated_part_is_up_to_date(page: Path) -> None:
+    assert page.read_text("utf-8") == updated(page), "run .venv/bin/python scripts/contract_reference.py"
+
+
+def test_every_translation_is_used() -> None:
+    marked = "".join(generated(lambda text: f"<{text}>"))
+    assert [text for text in CHINESE if f"<{text}>" not in marked] == []
 
 
 @pytest.mark.parametrize(("place", "example"), EXAMPLES)
