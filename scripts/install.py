@@ -30,7 +30,7 @@ SOURCES = ("src", "scripts", "index.html", "package.json", "*.ts", "tsconfig*.js
 NPM_LOCK = ROOT / "package-lock.json"
 DOCS_SOURCES = (
     *("*.md", "*/*.md", "server/*/*.md", "docs/**/*", "demo/pictures/*"),
-    *("contracts/*", "examples/**/*", "server/**/*.py", "scripts/docs_site/**/*"),
+    *("contracts/*", "examples/**/*", "server/**/*.py", "scripts/docs/*"),
 )
 MIN_NODE = (20, 19)
 
@@ -171,8 +171,15 @@ def build_documentation() -> None:
     api = digest([*source_files(client), client / "typedoc.json"])
     step("reference", api, [client / "reference"], lambda: run(typedoc, "generating the client's reference", client))
     sources = {path for pattern in DOCS_SOURCES for path in ROOT.glob(pattern) if "__pycache__" not in path.parts}
-    site = [str(VENV_PYTHON), "-m", "scripts.docs_site.build"]
-    step("docs", digest(sources, api), [STATIC / "docs"], lambda: run(site, "building the documentation"))
+    step("docs", digest({NPM_LOCK, *sources}, api), [STATIC / "docs"], build_site)
+
+
+def build_site() -> None:
+    """A server may be running, so it gets the site only when that is complete."""
+    run([VENV_PYTHON, "-m", "scripts.docs.pages"], "collecting the pages of the documentation")
+    run(["npm", "exec", "--no", "vitepress", "build", "docs"], "building the documentation")
+    shutil.rmtree(STATIC / "docs", ignore_errors=True)
+    shutil.move(STAMPS / "site/dist", STATIC / "docs")
 
 
 def source_files(folder: Path) -> Iterator[Path]:

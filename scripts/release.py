@@ -28,6 +28,7 @@ BUILT = (
     "server/static/console/index.html",
     "server/static/demo/index.html",
     "server/static/docs/index.html",
+    "server/static/docs/zh/index.html",
     "server/static/demo-data/projects.json",
 )
 

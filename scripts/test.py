@@ -88,6 +88,7 @@ LANES = {
         pytest("not slow and not long"),
         *LINT,
         npm("tsc", "run", "typecheck", "--workspaces", "--if-present"),
+        npm("tsc: docs", "exec", "--no", "--", "tsc", "--project", "docs/.vitepress"),
         client("test:quick"),
         *mypy("linux"),
     ],

@@ -6,9 +6,9 @@ import posixpath
 import re
 from collections.abc import Iterator
 
-from scripts.docs_site.build import target_of, translation
-from scripts.docs_site.contents import NAVIGATION
-from scripts.docs_site.markdown import render
+from scripts.docs import markdown
+from scripts.docs.navigation import HOME, NAVIGATION
+from scripts.docs.pages import target_of, translation
 from scripts.lint.sources import ROOT, Sources
 from sharelite.__main__ import COMMANDS
 
@@ -36,29 +36,28 @@ def navigation(sources: Sources) -> Iterator[str]:
     listed = {path for paths in NAVIGATION.values() for path in paths}
     for path, _ in sources.matching(r"docs/[^/]*\.md"):
         if path.replace(".zh.", ".") not in listed:
-            yield f"{path}: add the page to scripts/docs_site/contents.py"
+            yield f"{path}: add the page to scripts/docs/navigation.py"
 
 
 def translations(sources: Sources) -> Iterator[str]:
     """Tests run the samples of the English pages, so equal samples work too."""
-    for page in (
-        path for (section, _), paths in NAVIGATION.items() if section in TRANSLATED_SECTIONS for path in paths
-    ):
+    guides = [path for (section, _), paths in NAVIGATION.items() if section in TRANSLATED_SECTIONS for path in paths]
+    for page in (*guides, HOME, "docs/contract.md"):
         path = page.replace(".md", ".zh.md")
         if path not in sources.texts:
             yield f"{page}: translate the page as {path}"
             continue
         if _samples(sources.texts[path]) != _samples(sources.texts[page]):
             yield f"{path}: the samples may differ from those of {page} only in comments"
-        english, chinese = (render(sources.texts[each]) for each in (page, path))
-        if [section.level for section in chinese.sections] != [section.level for section in english.sections]:
+        english, chinese = (markdown.headings(sources.texts[each]) for each in (page, path))
+        if [heading.level for heading in chinese] != [heading.level for heading in english]:
             yield f"{path}: the headings differ from those of {page}"
-        for target in sorted({target_of(link, page) for link in chinese.links} - {page}):
-            if translation(target, "zh") != target:
+        for target in sorted({target_of(link, page) for link in markdown.links(sources.texts[path])} - {page}):
+            if translation(target) != target:
                 yield f"{path}: link to the Chinese version of {target}"
 
 
-def _samples(markdown: str) -> list[str]:
+def _samples(text: str) -> list[str]:
     """The lines of all code blocks, without the text of comments."""
-    code = "\n".join(re.findall(r"^ *```.*?^ *```$", markdown, re.MULTILINE | re.DOTALL))
+    code = "\n".join(re.findall(r"^ *```.*?^ *```$", text, re.MULTILINE | re.DOTALL))
     return [re.sub(r"((?:^| )(?://|#)) .*", r"\1", line) for line in code.splitlines()]

@@ -2,22 +2,27 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 from functools import cache
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
+import httpx
 import pytest
 
-from scripts.docs_site.build import ROOT, SITE, page_name, read_documents, target_of
+from scripts.docs.pages import IMAGES, ROOT, page_name, published_files, target_of
 from sharelite.__main__ import COMMANDS
 from sharelite.api.http.api_route import ApiRoute
 from sharelite.api.http.routes.route_table import all_routes
+from sharelite.api.http.routes.static_pages import Documentation
+
+SITE = ROOT / "server/static/docs"
 
 
 @cache
 def anchors(page: Path) -> set[str]:
-    return set(re.findall(r'<\w+ id="([^"]+)"', page.read_text("utf-8")))
+    return set(re.findall(r'<\w+ (?:[^<>]* )?id="([^"]+)"', page.read_text("utf-8")))
 
 
 def is_broken(link: str, page: Path) -> bool:
@@ -25,6 +30,8 @@ def is_broken(link: str, page: Path) -> bool:
     if url.scheme:
         return False
     target = (page.parent / url.path).resolve() if url.path else page
+    if url.path.endswith("/"):
+        target /= "index.html"
     if not (target.is_file() and target.is_relative_to(SITE)):
         return True
     return bool(url.fragment) and unquote(url.fragment) not in anchors(target)
@@ -43,8 +50,30 @@ def test_a_link_to_a_missing_file_stops_the_build() -> None:
 
 
 def test_each_file_has_a_page_of_its_own() -> None:
-    names = [page_name(path) for path in read_documents() if not path.endswith(".zh.md")]
+    names = [page_name(path) for path in published_files() if not path.endswith((".zh.md", *IMAGES))]
     assert len(names) == len(set(names))
+
+
+def test_both_languages_have_the_same_pages() -> None:
+    assert {page.name for page in SITE.glob("*.html")} == {page.name for page in SITE.glob("zh/*.html")}
+
+
+def test_no_page_has_an_inline_script_or_the_placeholder_of_the_base() -> None:
+    forbidden = re.compile(r"<script(?![^>]* src=)|/__base__/")
+    assert [page.name for page in SITE.rglob("*.html") if forbidden.search(page.read_text("utf-8"))] == []
+
+
+def test_the_server_explains_a_missing_site_until_it_is_built(tmp_path: Path) -> None:
+    async def get() -> httpx.Response:
+        async with httpx.AsyncClient(transport=httpx.ASGITransport(site)) as http:
+            return await http.get("http://server/")
+
+    site = Documentation(tmp_path / "docs")
+    waiting = asyncio.run(get())
+    assert (waiting.status_code, "not built yet" in waiting.text, "尚未构建" in waiting.text) == (404, True, True)
+    (tmp_path / "docs").mkdir()
+    (tmp_path / "docs/index.html").write_text("built")
+    assert asyncio.run(get()).text == "built"
 
 
 def test_llms_txt_leads_to_markdown_pages() -> None:

@@ -53,7 +53,7 @@ FAULTS: list[tuple[Check, dict[str, str], str]] = [
     (pages.links, {"docs/a.md": "[text](missing.md)"}, "leads to no file"),
     (pages.commands, {"Makefile": "test:", "a.md": "`make tests`"}, "no target tests"),
     (pages.commands, {"Makefile": "", "a.md": "`sharelite start`"}, "no command start"),
-    (pages.navigation, {"docs/new.md": ""}, "contents.py"),
+    (pages.navigation, {"docs/new.md": ""}, "navigation.py"),
     (pages.translations, {"docs/react.md": "# A\n```\na\n```", "docs/react.zh.md": "# A\n```\nb\n```"}, "samples"),
 ]
 

@@ -72,7 +72,7 @@ def all_routes() -> list[BaseRoute]:
         Mount("/console", static_pages.BuiltFiles("console", "the console")),
         Mount("/client", static_pages.BuiltFiles("client", "the browser client")),
         Mount("/demo", static_pages.BuiltFiles("demo", "the demo", html=True)),
-        Mount("/docs", static_pages.BuiltFiles("docs", "the documentation", html=True)),
+        Mount("/docs", static_pages.Documentation("docs")),
     ]
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from starlette.datastructures import Headers
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
-from starlette.responses import FileResponse, Response
+from starlette.responses import FileResponse, HTMLResponse, Response
 from starlette.staticfiles import StaticFiles
 from starlette.types import Scope
 
@@ -39,6 +39,21 @@ CONTENT_SECURITY_POLICY = (
     "img-src 'self' data: blob:; connect-src 'self' ws: wss: blob:; worker-src 'self' blob:; "
     "object-src 'none'; base-uri 'self'; frame-ancestors 'none'"
 )
+DOCUMENTATION_NOT_BUILT = """<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width">
+<meta name="color-scheme" content="light dark">
+<meta http-equiv="refresh" content="5">
+<title>Sharelite</title>
+<body style="max-width: 36em; margin: 15vh auto; padding: 0 24px; font: 16px/1.6 system-ui, sans-serif">
+<h2>The documentation is not built yet</h2>
+<p><code>make demo</code> builds it in the background, in a minute or two. Otherwise, run <code>make docs</code> in the
+repository. This page reloads by itself.</p>
+<h2 lang="zh-CN">文档尚未构建</h2>
+<p lang="zh-CN"><code>make demo</code> 会在后台构建文档，需要一两分钟。
+其他情况下，请在仓库中运行 <code>make docs</code>。本页会自动刷新。</p>
+"""
 
 
 class ClientNotBuilt(ShareliteError):
@@ -52,7 +67,7 @@ class BuiltFiles(StaticFiles):
     """A folder of built files, compressed where it pays. Files with a content hash are cached forever, others are
     revalidated."""
 
-    def __init__(self, folder: str, what: str, html: bool = False) -> None:
+    def __init__(self, folder: str | Path, what: str, html: bool = False) -> None:
         super().__init__(directory=STATIC / folder, html=html, check_dir=False)
         self._what = what
 
@@ -81,6 +96,22 @@ class BuiltFiles(StaticFiles):
         response.headers["cache-control"] = "public, max-age=31536000, immutable" if is_immutable else "no-cache"
         response.headers["content-security-policy"] = CONTENT_SECURITY_POLICY
         return response
+
+
+class Documentation(BuiltFiles):
+    """`make demo` starts the server before the site is built. Until then, each path has a page that says so."""
+
+    def __init__(self, folder: str | Path) -> None:
+        super().__init__(folder, "the documentation", html=True)
+
+    async def check_config(self) -> None:
+        """The folder may appear later."""
+
+    async def get_response(self, path: str, scope: Scope) -> Response:
+        if os.path.isdir(str(self.directory)):
+            return await super().get_response(path, scope)
+        headers = {"cache-control": "no-store", "content-security-policy": CONTENT_SECURITY_POLICY}
+        return HTMLResponse(DOCUMENTATION_NOT_BUILT, 404, headers)
 
 
 async def console(request: Request) -> Response:

@@ -1,7 +1,8 @@
-"""The navigation of the documentation site, and the texts of its frame in each language."""
+"""The navigation of the documentation site."""
 
 from __future__ import annotations
 
+HOME = "docs/.vitepress/home.md"
 #: These pages are generated and have no file in the repository.
 HTTP = "docs/http.md"
 COMMANDS = "docs/commands.md"
@@ -61,19 +62,3 @@ NAVIGATION = {
         "CHANGELOG.md": ("Changelog", "更新日志"),
     },
 }
-
-LANGUAGES = ("en", "zh")
-WORDS = {
-    "lang": ("en", "zh-CN"),
-    "other_lang": ("zh-CN", "en"),
-    "other_language": ("简体中文", "English"),
-    "skip": ("Skip to content", "跳到正文"),
-    "menu": ("Menu", "目录"),
-    "on_this_page": ("On this page", "本页内容"),
-    "search": ("Search", "搜索"),
-    "no_results": ("No results. Try fewer words.", "没有结果，请减少关键词后重试。"),
-    "search_failed": ("The search index did not load. Check your connection.", "无法加载搜索索引，请检查网络连接。"),
-    "copy": ("Copy", "复制"),
-    "copied": ("Copied", "已复制"),
-}
-NOT_TRANSLATED = '<p class="notice">本页只有英文版。术语的中英对照见<a href="concepts.html#术语">核心概念</a>。</p>'
