@@ -2,6 +2,9 @@
 import type { Unsubscribe } from 'sharelite';
 import { Box3, Vector3 } from 'three';
 import type { Editor } from '../site/editor';
+import { showAnnotations } from '../story/annotations';
+import { showLines } from '../story/lines';
+import { addStoryTools } from '../story/tools';
 import { showBuilding, UNIT_BOX } from './building';
 import { showClips } from './clips';
 import { showColleagues } from './colleagues';
@@ -17,7 +20,7 @@ import { matrixOf, placedAt } from './transforms';
 type Feature = (stage: Stage, editor: Editor) => Unsubscribe;
 
 /** The first gets each click first, before another tool has finished and returned to `select`. */
-const TOOLS: Feature[] = [selectByClick, showGizmo];
+const TOOLS: Feature[] = [selectByClick, showGizmo, addStoryTools];
 const FEATURES: Feature[] = [
   showBuilding,
   showLayers,
@@ -26,6 +29,8 @@ const FEATURES: Feature[] = [
   showLight,
   showOutlines,
   showColleagues,
+  showLines,
+  showAnnotations,
 ];
 
 export function showSite(stage: Stage, editor: Editor, hasTools: boolean): Unsubscribe {
