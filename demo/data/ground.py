@@ -7,8 +7,8 @@ from pathlib import Path
 import laspy
 import numpy as np
 import trimesh
-from numpy.typing import NDArray
-from PIL import Image
+from numpy.typing import ArrayLike, NDArray
+from PIL import Image, ImageDraw
 from trimesh.visual import TextureVisuals
 from trimesh.visual.material import PBRMaterial
 
@@ -18,7 +18,7 @@ Floats = NDArray[np.float64]
 
 #: The origin of the site in the coordinates of the scan.
 ORIGIN = (-346.0, -866.0, 2.4)
-#: The corners of the block, and the sizes of its cells and of the texture's pixels, in metres.
+#: The corners of the block, and the sizes of the cells of its heights and colours, in metres.
 WEST = -76
 SOUTH = -52
 EAST = 280
@@ -27,7 +27,19 @@ CELL = 4
 PIXEL = 0.5
 #: The ground of the site is at 0, and the river is this far below.
 WATER = -4.8
-BOTTOM = -14.0
+BOTTOM = -10.0
+#: Pixels of the texture per metre.
+TEXELS = 5
+MEADOW = (166, 184, 132)
+SHALLOWS = (150, 192, 196)
+DEPTHS = (98, 158, 182)
+#: Gravel, the access road and the apron of the building: colour, west, south, east, north, radius of the corners.
+YARD = (
+    ("#cbc0aa", (-33, -35, 31, 24), 4),
+    ("#a3a3a0", (22, -56, 28.5, -12), 2),
+    ("#a3a3a0", (-24, -18, 28.5, -12), 2),
+    ("#d8d5cd", (-18, -12, 18, 12), 0),
+)
 
 
 class Ground:
@@ -40,21 +52,36 @@ class Ground:
         self._heights = _without_objects(
             _filled(np.nan_to_num(lowest, posinf=0)[..., None], np.isfinite(lowest))[..., 0]
         )
-        self._colors = _mean_colors(points, colors)
+        is_ground = points[:, 2] < self._heights[_cells(points, CELL)] + 1.5
+        # The aerial photo that coloured the scan has shadows of its own, which would contradict the sun of the view.
+        is_lit = colors.mean(axis=1) > 78
+        self._colors = _mean_colors(points[is_ground & is_lit], colors[is_ground & is_lit])
 
     def height(self, x: float, y: float) -> float:
         """The height of the nearest corner of a cell."""
         return round(float(self._heights[_cells(np.array([[x, y]]), CELL)][0]), 2)
 
     def texture(self) -> Image.Image:
-        image = Image.fromarray(self._colors[::-1].astype(np.uint8))
+        """The colours of the scan, paler as on a model, with contour lines, the river and the yard of the site."""
+        size = (EAST - WEST) * TEXELS, (NORTH - SOUTH) * TEXELS
+        heights = _resized(self._heights[..., None], size, Image.Resampling.BICUBIC)
+        colors = _mixed(_resized(self._colors, size) * 1.35, MEADOW, 0.45)
+        slope = np.hypot(*np.gradient(heights[..., 0]))[..., None].clip(1e-6)
+        colors *= 1 - 0.1 * (1.2 - abs(heights % 1 - 0.5) / slope).clip(0, 1)
+        water = _mixed(np.array(SHALLOWS), DEPTHS, ((WATER - heights) / 0.8).clip(0, 1))
+        colors = _mixed(colors, water, ((WATER - heights) / slope).clip(0, 1))
+        image = Image.fromarray(colors.clip(0, 255).astype(np.uint8))
+        for color, (west, south, east, north), radius in YARD:
+            corners = ((np.array([(west, south), (east, north)]) - (WEST, SOUTH)) * TEXELS).ravel().tolist()
+            ImageDraw.Draw(image).rounded_rectangle(corners, radius * TEXELS, color)
+        image = image.transpose(Image.Transpose.FLIP_TOP_BOTTOM)
         image.format = "JPEG"  # trimesh would otherwise store it as PNG
         return image
 
     def shapes(self) -> Shapes:
         rows, columns = self._heights.shape
         x, y = np.meshgrid(np.linspace(WEST, EAST, columns), np.linspace(SOUTH, NORTH, rows))
-        vertices = np.column_stack([x.ravel(), y.ravel(), self._heights.ravel()])
+        vertices = np.column_stack([x.ravel(), y.ravel(), self._heights.ravel().clip(WATER)])
         index = np.arange(rows * columns).reshape(rows, columns)
         cells = np.stack([index[:-1, :-1], index[:-1, 1:], index[1:, 1:], index[1:, :-1]], -1).reshape(-1, 4)
         surface = trimesh.Trimesh(vertices, _triangles(cells), process=False)
@@ -64,9 +91,7 @@ class Ground:
         shapes = Shapes()
         shapes.add_textured(surface)
         border = np.concatenate([index[0, :-1], index[:-1, -1], index[-1, :0:-1], index[:0:-1, 0]])
-        shapes.add("#4a3b30", _sides(vertices[border]))
-        size = (EAST - WEST - 0.2, NORTH - SOUTH - 0.2, WATER - BOTTOM)
-        shapes.box("#2f6f82", ((WEST + EAST) / 2, (SOUTH + NORTH) / 2, BOTTOM), size)
+        shapes.add("#d9cdb8", _sides(vertices[border]))
         return shapes
 
 
@@ -98,9 +123,13 @@ def _filled(grid: Floats, known: NDArray[np.bool_]) -> Floats:
     return np.where(known[..., None], grid, _resized(coarse, (grid.shape[1], grid.shape[0])))
 
 
-def _resized(grid: Floats, size: tuple[int, int]) -> Floats:
+def _resized(grid: Floats, size: tuple[int, int], method: Image.Resampling = Image.Resampling.BILINEAR) -> Floats:
     channels = [Image.fromarray(each.astype(np.float32)) for each in np.moveaxis(grid, -1, 0)]
-    return np.stack([np.asarray(each.resize(size, Image.Resampling.BILINEAR), float) for each in channels], -1)
+    return np.stack([np.asarray(each.resize(size, method), float) for each in channels], -1)
+
+
+def _mixed(first: Floats, second: ArrayLike, share: Floats | float) -> Floats:
+    return first + (np.asarray(second, float) - first) * share
 
 
 def _without_objects(heights: Floats) -> Floats:

@@ -1,5 +1,6 @@
 /** The viewports and their tools. They fill the parent element. */
 import { type ReactElement, type ReactNode, useEffect, useRef, useState } from 'react';
+import { Box3, Vector3 } from 'three';
 import { useCell } from '../cell';
 import { t } from '../language';
 import type { Editor } from '../site/editor';
@@ -42,6 +43,12 @@ export function Views({ stage, editor, hasTools = true }: ViewProps & { hasTools
   );
 }
 
+/** A plan starts with about as much of the site as the main view shows. */
+function nearTarget(stage: Stage): Box3 {
+  const { controls } = stage.viewports.get()[0]!;
+  return new Box3().expandByPoint(controls.getTarget(new Vector3())).expandByScalar(controls.distance / 3);
+}
+
 interface PaneProps {
   stage: Stage;
   projection: Projection;
@@ -58,7 +65,7 @@ export function Pane({ stage, projection, label, testId, children }: PaneProps):
       const remove = stage.addViewport(element.current!, projection);
       const viewport = stage.viewports.get().at(-1)!;
       viewport.isContextLost.watch((isLost) => setProblem(isLost ? 'lost' : undefined));
-      if (projection === 'plan') viewport.frame(stage.boundsOf(['element']).expandByScalar(25), false);
+      if (projection === 'plan') viewport.frame(nearTarget(stage), false);
       return remove;
     } catch (error) {
       if (!/WebGL/.test(String(error))) throw error;

@@ -27,7 +27,7 @@ type Finish = 'solid' | 'glass' | 'ghost';
 
 export const STATUS_COLORS = { planned: '#8fb8e8', started: '#f5b544', built: '#62bd94', defect: '#f0475a' };
 const MATERIAL_COLORS = { slab: '#ecebe6', column: '#dedcd5', core: '#b4b3b0', wall: '#c9a184', window: '#5fa3c9' };
-const GHOST_COLORS = { dark: '#cfe6ff', light: '#ffffff' };
+const GHOST_COLORS = { dark: '#8cc2ff', light: '#3d7fd1' };
 export const SELECTED_COLOR = '#19d3c0';
 export const UNIT_BOX = new Box3().setFromCenterAndSize(new Vector3(), new Vector3(1, 1, 1));
 
@@ -76,7 +76,7 @@ export function showBuilding(stage: Stage, { store, selection }: Editor): Unsubs
     ghost: extend(
       new MeshBasicMaterial(translucent),
       clipping.extension,
-      edges('ghost', 'gl_FragColor.a = mix(0.05, 0.5, edge);'),
+      edges('ghost', 'gl_FragColor.a = mix(0.04, 0.5, edge);'),
     ),
   };
   const group = new Group();

@@ -11,7 +11,7 @@ const SHADOW_PIXELS = 2048;
 const SHADOW_RANGE = new Box3().expandByPoint(new Vector3()).expandByScalar(800);
 /** The dark theme is a late afternoon, with a warmer sun and bluer shade. */
 const LIGHTS = {
-  light: { sun: '#fff3e0', sky: '#dce9ff', ground: '#b5ab9a', ambient: 1.75 },
+  light: { sun: '#fff3e0', sky: '#dce9ff', ground: '#b5ab9a', ambient: 1.9 },
   dark: { sun: '#ffe9cb', sky: '#c0d2f5', ground: '#8a8484', ambient: 1.55 },
 };
 
@@ -20,7 +20,7 @@ export function showLight(stage: Stage, { store }: Editor): Unsubscribe {
   const sky = new HemisphereLight();
   sun.castShadow = true;
   sun.shadow.mapSize.setScalar(SHADOW_PIXELS);
-  sun.shadow.radius = 1.2;
+  sun.shadow.radius = 1.6;
   stage.scene.add(sun, sun.target, sky);
 
   const aim = (): void => {

@@ -45,6 +45,7 @@ export function showSite(stage: Stage, editor: Editor, hasTools: boolean): Unsub
     isStill: () => stage.isStill,
     frames: () => stage.viewports.get().map(({ frames }) => frames),
     camera: () => stage.viewports.get()[0]?.camera.position.toArray(),
+    pick: (clientX: number, clientY: number) => stage.viewports.get()[0]!.pick({ clientX, clientY })?.point.toArray(),
     onPage: (x: number, y: number, z: number, index = 0) => {
       const viewport = stage.viewports.get()[index]!;
       return viewport.project({ x, y, z })?.add(viewport.element.getBoundingClientRect()).toArray();

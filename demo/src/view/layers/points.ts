@@ -32,11 +32,12 @@ const vertexShader = `
     view.xyz += 2.0 * spacing * (isOrthographic ? vec3(0.0, 0.0, -0.5) : normalize(view.xyz));
     gl_Position = isClipped(world.xyz) ? vec4(2.0, 2.0, 2.0, 1.0) : projectionMatrix * view;
     float gap = spacing * projectionMatrix[1][1] * 0.5 * screen.y / gl_Position.w;
-    gl_PointSize = size * clamp(gap * 0.4, screen.x, 4.0 * screen.x);
+    gl_PointSize = size * clamp(gap * 0.33, screen.x, 4.0 * screen.x);
     vColor = ramp(world.z);
     #ifdef USE_COLOR
-      // Scans have their own shade, which the light would double.
-      if (!isByHeight) vColor = pow(color.rgb, vec3(0.8));
+      // Scans have their own shade, which the light would double. Lifting it costs saturation, which is put back.
+      vec3 lifted = pow(color.rgb, vec3(0.75));
+      if (!isByHeight) vColor = max(mix(vec3(dot(lifted, vec3(0.33))), lifted, 2.2), 0.0);
     #endif
     #if NUM_DIR_LIGHT_SHADOWS > 0
       vec3 inMap = (directionalShadowMatrix[0] * world).xyz;
