@@ -3,7 +3,7 @@ import { patternCheckOf } from '../validate/patterns.js';
 
 /** Stands for the id, which is known only after all bytes were read. */
 const ANY_ASSET = `asset:${'0'.repeat(64)}/`;
-const EXTENSIONS = /^\\\.(?:\((?:\?:)?([\w|?]+)\)|([\w?]+))\$$/;
+const EXTENSIONS = /^(?:\(\?i\))?\\\.(?:\((?:\?:)?([\w|?]+)\)|([\w?]+))\$$/;
 
 /**
  * The paths that a property with this `pattern` can refer to. The first is the main file of a folder: the one nearest

@@ -14,11 +14,13 @@ import { propertiesIn, type Property, type Vector } from './layout.js';
 import { NumberInput } from './number-inputs.js';
 import { useLive, usePanel } from './panel-context.js';
 import type { PanelTexts } from './panel-texts.js';
-import { pathOf, setValue, stateOf, type Rows } from './rows.js';
+import { isWithin, pathOf, setValue, stateOf, type Rows } from './rows.js';
 import { INPUT_ERROR } from './panel-session.js';
 
 /** These inputs need the whole width. */
 const WIDE = new Set(['numbers', 'file', 'bytes', 'json', 'sharedText', 'textarea']);
+
+const PICKED = new Set(['switch', 'choice', 'reference', 'file', 'bytes']);
 
 export const Field = memo(function Field({
   rows,
@@ -41,7 +43,7 @@ export const Field = memo(function Field({
   const errors = states.flatMap((state) => state.errors);
   const unit = isVector || part.input === 'numbers' ? unitOf(properties[0]!.node) : undefined;
   // Browsers report no blur for an element that is removed.
-  useEffect(() => () => void (session.focused?.startsWith(path) && session.focus(undefined)), [session, path]);
+  useEffect(() => () => void (isWithin(session.focused ?? '', path) && session.focus(undefined)), [session, path]);
 
   const inputOf = (at: number) => ({
     rows,
@@ -55,6 +57,12 @@ export const Field = memo(function Field({
       'aria-describedby': `${id}-notes`,
     },
   });
+
+  function onBlur(): void {
+    session.focus(undefined);
+    // These show the stored value again, so the user has nothing to correct before OK.
+    if (!rows.isNew && !isVector && PICKED.has(part.input)) session.setProblem(path, undefined);
+  }
 
   function reset(): void {
     const initial = ({ leaf }: Property): Tree => leaf.storedDefault ?? null;
@@ -75,7 +83,7 @@ export const Field = memo(function Field({
       data-changed={states.some((state) => state.changed) || undefined}
       data-drafted={states.some((state) => state.drafted) || undefined}
       onFocus={isVector ? undefined : () => session.focus(path)}
-      onBlur={() => session.focus(undefined)}
+      onBlur={onBlur}
     >
       <div className="sl-title">
         <label htmlFor={`${id}-0`} title={node.description ?? node.title}>

@@ -11,7 +11,7 @@ import { NewRow } from './new-row.js';
 import { useLive, usePanel, type Panel } from './panel-context.js';
 import type { PropertyPanelProps } from './panel-props.js';
 import { GENERAL, INPUT_ERROR } from './panel-session.js';
-import type { Rows } from './rows.js';
+import { firstError, type Rows } from './rows.js';
 
 const MAX_NOTICES = 3;
 
@@ -27,6 +27,7 @@ export function Footer({ rows, layout, onDone }: FooterProps): ReactElement {
     changes: session.summary.changes.length,
     conflicts: session.summary.conflicts.length,
     readOnly:
+      session.options.draft === undefined &&
       !!rows?.paths.length &&
       !layout?.parts.some((part) => [part, ...propertiesIn(part)].some((one) => rows.canWrite(one))),
   }));
@@ -41,11 +42,9 @@ export function Footer({ rows, layout, onDone }: FooterProps): ReactElement {
   async function save(panel: HTMLElement): Promise<void> {
     const reading = panel.querySelector<HTMLInputElement>('input[type="file"]:invalid');
     if (reading) throw new StoreError(INPUT_ERROR, reading.validationMessage);
-    const hasMarkedField = (): boolean => [...session.problems.keys()].some((path) => path !== GENERAL);
-    // The marked fields say it better than a message with the generated key.
-    const unlessMarked = (error: unknown) => (hasMarkedField() ? undefined : Promise.reject(error));
-    const inserted = rows instanceof NewRow ? await rows.insert().catch(unlessMarked) : undefined;
-    if (hasMarkedField() || session.summary.errors.length > 0) {
+    const isDraftValid = session.summary.errors.length === 0;
+    const inserted = isDraftValid && rows instanceof NewRow ? await rows.insert() : undefined;
+    if (!isDraftValid || [...session.problems.keys()].some((path) => path !== GENERAL)) {
       panel.querySelector<HTMLElement>('[aria-invalid="true"]')?.focus();
       throw new StoreError(INPUT_ERROR, texts.fixErrors);
     }
@@ -66,7 +65,7 @@ export function Footer({ rows, layout, onDone }: FooterProps): ReactElement {
       {isOpen ? (
         <div className="sl-footer" data-open>
           <span role="status">
-            {!rows?.isNew && texts.changes(changes)}
+            {(changes > 0 || !rows?.isNew) && texts.changes(changes)}
             {conflicts > 0 && <b> {texts.conflicts(conflicts)}</b>}
           </span>
           <button type="button" className="sl-button" onClick={press(cancel)}>
@@ -97,8 +96,8 @@ function Notices({ rows, layout }: Omit<FooterProps, 'onDone'>): ReactElement {
     const rejected = session.draft?.rejection;
     const isSolved = general?.code === INPUT_ERROR && session.problems.size === 1 && errors.length === 0;
     return {
-      problem: general && !isSolved ? messageOf(general, texts) : undefined,
-      rejection: rejected && texts.error(rejected),
+      problem: general && !isSolved ? messageOf(firstError(general), texts) : undefined,
+      rejection: rejected && texts.error(firstError(rejected)),
       errors: errors.filter(hasNoField),
       conflicts: conflicts.filter(hasNoField),
       lost,

@@ -20,7 +20,7 @@ import {
   type LayoutPart,
   type NestedList,
 } from './layout.js';
-import { generatedKey, NewRow } from './new-row.js';
+import { generatedKey, NewRow, opaqueKey } from './new-row.js';
 import { useLive, usePanel } from './panel-context.js';
 import { GENERAL } from './panel-session.js';
 import { isChanged, isWithin, pathOf, setValue, StoredRows, type Rows } from './rows.js';
@@ -196,7 +196,9 @@ function List({ rows, list }: { rows: Rows; list: NestedList }): ReactElement {
 
   function insert(row: NewRow): void {
     session.run(GENERAL, async () => {
-      setOpened(await row.insert());
+      const inserted = await row.insert();
+      if (inserted === undefined) return;
+      setOpened(inserted);
       setNewRow(undefined);
       setPage(Math.floor(total / PAGE_SIZE));
     });
@@ -323,9 +325,8 @@ function Item({ path }: { path: string }): ReactElement | false {
 function NewItem({ row, path }: { row: NewRow; path: string }): ReactElement {
   const panel = usePanel();
   const parts = useMemo(() => {
-    const isGenerated = (part: LayoutPart): boolean =>
-      part.kind === 'property' && part.leaf === generatedKey(row.table);
-    return layoutOf(placeAt(panel.document, path)!, panel).parts.filter((part) => !isGenerated(part));
+    const isOpaque = (part: LayoutPart): boolean => part.kind === 'property' && part.leaf === opaqueKey(row.table);
+    return layoutOf(placeAt(panel.document, path)!, panel).parts.filter((part) => !isOpaque(part));
   }, [panel, row, path]);
   useEffect(() => () => row.clearProblems(), [row]);
   return <Form rows={row} parts={parts} expansion="all" />;

@@ -3,7 +3,7 @@ import type { Key, Tree } from '../api.js';
 import { quoted } from '../capture/quote-sql.js';
 import type { Branch, Leaf, Table } from '../contract/model.js';
 import { where } from '../contract/read-statements.js';
-import { isObject } from '../contract/trees-to-rows.js';
+import { isObject, pointerOf } from '../contract/trees-to-rows.js';
 import type { Operation } from '../core/core-types.js';
 import { StoreError } from '../errors.js';
 import { newId } from '../lists/move.js';
@@ -12,13 +12,14 @@ import { valueAt } from '../paths/list-position.js';
 import type { ListPlace } from '../paths/place.js';
 import { sqlOf } from '../contract/contract-schema.js';
 import { defaultOf, type LayoutPart } from './layout.js';
-import { INPUT_ERROR, type PanelSession } from './panel-session.js';
+import { GENERAL, INPUT_ERROR, type PanelSession } from './panel-session.js';
 import { isKeyValue, isWithin, pathOf, valueIn, type Gesture, type Rows } from './rows.js';
 
 export class NewRow implements Rows {
   readonly isNew = true;
   readonly paths: readonly [string];
   private tree: Tree = {};
+  private inserted: string | undefined;
 
   constructor(
     readonly session: PanelSession,
@@ -43,7 +44,7 @@ export class NewRow implements Rows {
   get isComplete(): boolean {
     const { table } = this.list;
     const isKnown = (leaf: Leaf): boolean =>
-      leaf === generatedKey(table) || leaf.column === table.order || valueAt(this.tree, leaf.column) !== undefined;
+      leaf === opaqueKey(table) || leaf.column === table.order || valueAt(this.tree, leaf.column) !== undefined;
     const keys = table.root.leaves.filter(({ column }) => table.own.includes(column));
     return (
       [...keys, ...requiredLeaves(table.root)].every(isKnown) && table.children.every((list) => !list.table.minimum)
@@ -78,40 +79,45 @@ export class NewRow implements Rows {
     };
   }
 
-  /** Returns the path of the row. Rejects with StoreError, and shows its errors at their fields. */
-  async insert(): Promise<string> {
+  /** Returns the path of the row, or undefined if its fields show why it is invalid. Otherwise rejects with StoreError. */
+  async insert(): Promise<string | undefined> {
     const { session, list } = this;
-    const problems = [...session.problems].filter(([path]) => isWithin(path, this.paths[0]));
-    const unwritten = problems.find(([, { code }]) => code === INPUT_ERROR)?.[1];
-    if (unwritten) throw new StoreError(INPUT_ERROR, unwritten.message);
+    if (this.problems.some((path) => session.problems.get(path)!.code === INPUT_ERROR)) return undefined;
     this.clearProblems();
+    session.setProblem(GENERAL, undefined);
     const key = generatedKey(list.table);
     const tree =
       key && (valueAt(this.tree, key.column) ?? '') === ''
         ? withValue(this.tree, key.column.split('.'), await this.newKey(key))
         : this.tree;
     await session.options.onDemand?.prepare(insertsOf(list.table, list.parent, tree));
-    let path = '';
+    // A double click asks again while the first call waits.
+    if (this.inserted !== undefined) return this.inserted;
     try {
+      let path = '';
       session.transact((t) => {
         path = t.insert(list.path, tree as never);
       });
+      this.inserted = path;
     } catch (error) {
       if (error instanceof StoreError) this.showErrors(error);
-      throw error;
+      if (this.problems.length === 0) throw error;
     }
-    return path;
+    return this.inserted;
+  }
+
+  private get problems(): string[] {
+    return [...this.session.problems.keys()].filter((path) => isWithin(path, this.paths[0]));
   }
 
   clearProblems(): void {
-    for (const path of this.session.problems.keys())
-      if (isWithin(path, this.paths[0])) this.session.setProblem(path, undefined);
+    for (const path of this.problems) this.session.setProblem(path, undefined);
   }
 
   private showErrors({ code, errors }: StoreError): void {
     const { table } = this.list;
     for (const { message, pointer, table: name } of errors) {
-      const leaf = table.root.leaves.find(({ column }) => pointer === `/${column.replaceAll('.', '/')}`);
+      const leaf = table.root.leaves.find(({ column }) => pointer === pointerOf(column));
       if (leaf && (name ?? table.name) === table.name)
         this.session.setProblem([...this.paths, ...columnSegments(leaf.column)].join('/'), { code, message });
     }
@@ -152,6 +158,12 @@ export function generatedKey({ own, root }: Table): Leaf | undefined {
   const leaf = own.length === 1 ? root.leaves.find(({ column }) => column === own[0]) : undefined;
   if (leaf === undefined || sqlOf(leaf.schema).references) return undefined;
   return leaf.type === 'INTEGER' || KEY_GENERATORS.has(leaf.schema.format) ? leaf : undefined;
+}
+
+/** A generated key that means nothing to the user, unlike one called `town`. A list does not ask for it. */
+export function opaqueKey(table: Table): Leaf | undefined {
+  const key = generatedKey(table);
+  return key && (/(^|_)(uu)?id$|Id$/.test(key.name) || key.schema.readOnly || key.schema.format) ? key : undefined;
 }
 
 /** By `format`, as in server/transfer/new_keys.py. */

@@ -214,6 +214,7 @@ export const PANEL_STYLES = `
 .sharelite-panel .sl-notices {
   flex: none; display: grid; gap: 6px; max-height: 35%; overflow: auto; padding: 8px 12px; border-top: 1px solid var(--sl-line);
 }
+.sharelite-panel .sl-notices b { display: block; font-weight: 600; }
 .sharelite-panel .sl-notices:empty { display: none; }
 .sharelite-panel .sl-notice { display: flex; align-items: center; gap: 8px; }
 .sharelite-panel .sl-notice p { flex: 1; }

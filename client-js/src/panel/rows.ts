@@ -94,6 +94,8 @@ export class StoredRows implements Rows {
     const targets = places.map((place) => place.path + part.suffix);
     let opened: { draft: Draft; isGesture: boolean; isNew: boolean; wasDrafted: boolean[] } | undefined;
 
+    let written: readonly Tree[] | undefined;
+
     const open = (): NonNullable<typeof opened> => {
       const isNew = session.draft === undefined;
       const draft = session.openDraft();
@@ -111,8 +113,10 @@ export class StoredRows implements Rows {
       // In the panel's draft, a later edit of another property may make the row valid again.
       const [error] = isGesture ? draft.errors : [];
       if (error) throw new StoreError(error.code ?? 'invalid', error.message);
+      written = values;
     };
     const restore = (): void => {
+      written = undefined;
       if (!opened?.draft.open) return;
       const { draft, isGesture, wasDrafted } = opened;
       if (isGesture) return draft.revert();
@@ -143,6 +147,8 @@ export class StoredRows implements Rows {
       restore: () => session.run(path, restore),
       end: () =>
         session.run(path, () => {
+          // Another window of the user may have taken the draft for an abandoned one.
+          if (written && opened?.isGesture && !opened.draft.open) write(written);
           if (!opened?.isGesture || !opened.draft.open) return;
           try {
             session.reportRejection(opened.draft.save());
@@ -218,7 +224,7 @@ export function stateOf(rows: Rows, property: Property): PropertyState {
   };
 }
 
-/** Without the table and the key, which the place of a field makes obvious. */
-function firstError({ code = 'invalid', message, errors }: ErrorLike): ErrorLike {
+/** Without the table and the key, which mean nothing to the user. */
+export function firstError({ code = 'invalid', message, errors }: ErrorLike): ErrorLike {
   return { code, message: errors?.[0]?.message ?? message };
 }

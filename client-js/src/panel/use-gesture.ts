@@ -36,9 +36,10 @@ export function useGesture(rows: Rows, part: LayoutPart, onCancel?: () => void):
       const finished = gesture;
       gesture = undefined;
       removeEventListener('keydown', onKeyDown, true);
-      removeEventListener('pagehide', cancel);
+      removeEventListener('pagehide', end);
       finished?.[how]();
     };
+    const end = (): void => finish('end');
     const cancel = (): void => {
       finish('cancel');
       session.run(path, () => session.setProblem(path, undefined));
@@ -54,7 +55,7 @@ export function useGesture(rows: Rows, part: LayoutPart, onCancel?: () => void):
     const begin = (): Gesture => {
       addEventListener('keydown', onKeyDown, true);
       // Otherwise the user's other windows would keep the unfinished gesture.
-      addEventListener('pagehide', cancel);
+      addEventListener('pagehide', end);
       path = pathOf(rows, part);
       gesture ??= rows.begin(part);
       return gesture;
@@ -65,9 +66,9 @@ export function useGesture(rows: Rows, part: LayoutPart, onCancel?: () => void):
         begin().restore();
         session.run(path, () => session.setProblem(path, { code: INPUT_ERROR, message }));
       },
-      end: () => finish('end'),
+      end,
       unmount() {
-        finish('end');
+        end();
         if (path) session.run(path, () => session.setProblem(path, undefined));
       },
     };
