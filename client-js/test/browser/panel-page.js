@@ -1,10 +1,10 @@
 /** A page with a property panel and no other interface. */
-import { createUndoManager } from '../../src/undo/undo.ts';
-import { openStore } from '../../src/index.ts';
 import { mountPropertyPanel } from '../../src/panel/index.ts';
 
 window.showPage = async (options, props) => {
-  window.store = await openStore({ ...options, wasmUrl: '/client/sqlite3.wasm' });
+  // The server's bundle, because `device` needs the worker that lies beside it.
+  const { createUndoManager, openStore } = await import(/* @vite-ignore */ `${location.origin}/client/sharelite.js`);
+  window.store = await openStore(options);
   window.undo = createUndoManager(window.store);
   window.panel = mountPropertyPanel(document.querySelector('main'), { store: window.store, ...props });
 };

@@ -246,3 +246,18 @@ describe('a bound field', () => {
     expect(server.received.at(-1)).toMatchObject({ type: 'presence', state: { field: 'annotation/a1/x' } });
   });
 });
+
+it.each([{ type: 'string' }, {}])(
+  'labels choices in its language, and lists them in an error: %j (G4)',
+  async (type) => {
+    const oneOf = [{ const: 'a', title: 'Day', 'x-i18n': { zh: { title: '白天' } } }, { const: 'b' }];
+    const contract = { properties: { site: { type: 'object', properties: { light: { ...type, oneOf } } } } };
+    const field = bindField(await connectStore(new FakeServer(ENGINES[0]!, contract)), 'site/light', {
+      language: 'zh-CN',
+    });
+    recordStates(field);
+    field.set('c');
+    expect(field.get().node!.choices!.map(({ title }) => title)).toEqual(['白天', 'b']);
+    expect(field.get().errors.map(({ message }) => message)).toEqual(['it must be one of ["a","b"]']);
+  },
+);

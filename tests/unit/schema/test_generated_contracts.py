@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 from functools import cache
 from pathlib import Path
@@ -66,6 +67,12 @@ def test_the_browser_agrees_with_the_server(name: str) -> None:  # C3, C5
     assert browser["tables"] == {table.name: table.types for table in contract.tables.values()}
     assert browser["rows"] == [write_and_read(contract, row) for row in rows_of(name)]
     assert browser["field"]["kind"] == samples()[name].field
+
+
+@every_sample
+def test_the_property_panel_has_an_input_for_the_field(name: str) -> None:  # G18
+    field = in_browser()[name]["panel"].partition('data-path="t/a/v"')[2]
+    assert re.search(r'<(input|select|textarea) |aria-label="Add to ', field)
 
 
 def test_forms_see_through_a_union_with_null() -> None:  # C3
