@@ -15,7 +15,8 @@ from tests.support.server_process import ROOT
 from tests.support.server_thread import ServerThread
 from tests.support.tenants import Caller, login
 
-ADA, BOB = "ada:acme:member", "bob"
+ADA = "ada:acme:member"
+BOB = "bob"
 HTML = """<!doctype html><html lang="en"><title>Panel</title><meta name="viewport" content="width=device-width">
 <body style="margin: 0; font-family: system-ui; color-scheme: light dark"><main style="height: 100vh"></main>"""
 SIZE = "annotation/a/icon/size"
@@ -84,7 +85,8 @@ def drag(page: Page, share: float) -> None:
 
 
 def test_a_drag_is_one_commit_and_one_undo_step_unless_it_is_cancelled(site: Site) -> None:  # G19
-    ada, bob = site.ada, site.bob
+    ada = site.ada
+    bob = site.bob
     ada.evaluate("() => panel.update({ confirm: false })")
     version = ada.evaluate("() => store.status.version")
     drag(ada, 0.8)

@@ -25,7 +25,7 @@ import { useLive, usePanel } from './panel-context.js';
 import { GENERAL } from './panel-session.js';
 import { isChanged, isWithin, pathOf, setValue, StoredRows, type Rows } from './rows.js';
 
-/** Which groups are open: `filtered` opens all, whatever the user has chosen before. */
+/** Which groups are open: `filtered` opens all, also those that the user has closed. */
 export type Expansion = 'all' | 'first' | 'none' | 'filtered';
 
 interface FormProps {

@@ -124,14 +124,14 @@ function isAxis(part: LayoutPart): part is Property {
   return part.kind === 'property' && /^[xyzw]$/.test(part.node.name) && /^(number|slider)$/.test(part.input);
 }
 
-export interface Reference {
+export interface ReferenceTarget {
   table: Table;
   /** The key, or a unique property. */
   column: string;
 }
 
 /** undefined if the property refers to no top-level table that the user can read. */
-export function referenceOf({ schema }: Leaf, document: Record<string, unknown>): Reference | undefined {
+export function referenceOf({ schema }: Leaf, document: Record<string, unknown>): ReferenceTarget | undefined {
   const { references } = sqlOf(schema);
   const target = isObject(references) ? references : { table: references, column: undefined };
   const table = contractOf(document).tables.get(target.table as string);

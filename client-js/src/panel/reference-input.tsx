@@ -7,7 +7,7 @@ import { sameTree } from '../bindings/same.js';
 import { quoted } from '../capture/quote-sql.js';
 import { fieldsAt, labelProperties } from '../forms/fields.js';
 import { Icon } from './icon.js';
-import { canReset, referenceOf, type Reference } from './layout.js';
+import { canReset, referenceOf, type ReferenceTarget } from './layout.js';
 import { useLive, usePanel, type Panel } from './panel-context.js';
 import { isKeyValue, setValue } from './rows.js';
 import type { InputProps } from './use-gesture.js';
@@ -121,7 +121,7 @@ export function ReferenceInput({ rows, property, state, attributes }: InputProps
 }
 
 /** The rows that have a value, or that contain a text. The last result stays until the next one arrives. */
-function useOptions(reference: Reference, by: 'value' | 'text', wanted: Value | undefined, version: number) {
+function useOptions(reference: ReferenceTarget, by: 'value' | 'text', wanted: Value | undefined, version: number) {
   const panel = usePanel();
   const [result, setResult] = useState<{ wanted?: Value; options: Option[]; error?: Error }>({ options: [] });
   // biome-ignore lint/correctness/useExhaustiveDependencies: a new `version` asks again.
@@ -145,7 +145,7 @@ function useOptions(reference: Reference, by: 'value' | 'text', wanted: Value | 
 
 async function findOptions(
   { session, document, language }: Panel,
-  { table, column }: Reference,
+  { table, column }: ReferenceTarget,
   by: 'value' | 'text',
   wanted: Value,
 ): Promise<Option[]> {

@@ -34,7 +34,7 @@ it.each<[Schema, Tree, string]>([
   [{ dependentRequired: { a: ['b'] } }, { a: 1 }, '填写 a 后，此项必填'],
   [{ additionalProperties: false }, { a: 1 }, '不存在属性 a'],
   [{ propertyNames: { maxLength: 1 } }, { ab: 1 }, 'ab 不能用作属性名'],
-  [{ anyOf: [{ const: 2 }] }, 1, '不符合任何一种允许的格式'],
+  [{ anyOf: [{ minimum: 2 }] }, 1, '不符合任何一种允许的格式'],
   [{ oneOf: [{}, {}] }, 1, '必须恰好符合一种允许的格式'],
   [{ not: {} }, 1, '不允许使用该值'],
   [{ items: false }, [1], '不允许使用该值'],
