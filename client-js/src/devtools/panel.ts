@@ -144,7 +144,8 @@ function rowsOf(view: View, store: Store, recorder: Recorder): (string | number)
 /** The inspectors of all stores of a page are stacked in one corner. */
 function corner(): Element {
   const style =
-    'position: fixed; z-index: 2147483647; right: 12px; bottom: 12px; display: grid; gap: 8px; pointer-events: none';
+    'position: fixed; z-index: 2147483647; display: grid; gap: 8px; pointer-events: none;' +
+    'right: var(--sharelite-inspector-right, 12px); bottom: var(--sharelite-inspector-bottom, 12px)';
   return (
     document.querySelector('sharelite-inspector') ??
     document.body.appendChild(Object.assign(document.createElement('sharelite-inspector'), { style }))
