@@ -6,8 +6,10 @@
  */
 import { resolve } from 'node:path';
 import type { Plugin, ViteDevServer } from 'vite';
+import { SetupError } from './setup-error.js';
 import { contractFiles, writeTypes } from './write-types.js';
 
+export type { DevUser } from './dev-login.js';
 export { shareliteServer, type DevServerOptions } from './dev-server.js';
 
 /** Options of `shareliteTypes`. */
@@ -23,13 +25,19 @@ export function shareliteTypes({ contracts, output }: TypesOptions): Plugin {
   let root = process.cwd();
   const sources = new Set<string>();
   const write = (): void => {
-    for (const file of [contracts].flat().flatMap((paths) => contractFiles(resolve(root, paths))))
-      for (const source of writeTypes(file, resolve(root, output)).sources) sources.add(resolve(source));
+    try {
+      for (const file of [contracts].flat().flatMap((paths) => contractFiles(resolve(root, paths))))
+        for (const source of writeTypes(file, resolve(root, output)).sources) sources.add(resolve(source));
+    } catch (error) {
+      throw new SetupError(`Cannot generate types: ${(error as Error).message}`);
+    }
   };
   return {
     name: 'sharelite-types',
     configResolved: (config) => {
       root = config.root;
+      // The bundler would report an error of `buildStart` with its own stack trace.
+      if (config.command === 'build') write();
     },
     /** An invalid contract stops a build. A running development server reports it and continues. */
     buildStart: write,
@@ -52,9 +60,9 @@ function watchContracts(server: ViteDevServer, sources: ReadonlySet<string>, pat
       write();
       server.watcher.add([...sources]);
     } catch (error) {
-      const { message, stack = '' } = error as Error;
+      const { message } = error as Error;
       server.config.logger.error(message);
-      server.ws.send({ type: 'error', err: { message, stack, plugin: 'sharelite-types' } });
+      server.ws.send({ type: 'error', err: { message, stack: '', plugin: 'sharelite-types' } });
     }
   };
   server.watcher.add(paths);
