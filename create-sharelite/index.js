@@ -6,7 +6,15 @@ import { basename, join, resolve } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import { parseArgs } from 'node:util';
 
-const TEMPLATES = ['react', 'vue', 'svelte', 'plain'];
+/** The folders of each template, which are copied over `templates/shared`. */
+const PARTS = {
+  react: ['board', 'react'],
+  vue: ['board', 'vue'],
+  svelte: ['board', 'svelte'],
+  plain: ['board', 'plain'],
+  three: ['three'],
+};
+const TEMPLATES = Object.keys(PARTS);
 const OPTIONS = {
   template: { type: 'string', short: 't' },
   'no-start': { type: 'boolean' },
@@ -17,13 +25,17 @@ const HELP = `Usage: create-sharelite [FOLDER] [OPTIONS]
   Create a collaborative editor in FOLDER, install its packages and start it.
 
 Options:
-  -t, --template NAME  ${TEMPLATES.join(', ')} (default: react)
+  -t, --template NAME  react (default), vue, svelte or plain: a board of sticky notes
+                       three: a 3D editor with login, projects, uploads and sharing
   --no-start           only create the files
   -h, --help           show this message`;
 
 async function main() {
   const { values, positionals } = parseArgs({ options: OPTIONS, allowPositionals: true });
   if (values.help) return console.log(HELP);
+  const [major, minor] = process.versions.node.split('.').map(Number);
+  if (major < 20 || (major === 20 && minor < 19))
+    throw new Error(`this is Node ${process.versions.node}. Install Node 20.19 or later.`);
   if (positionals.length > 1)
     throw new Error(
       `expected one folder, got ${positionals.join(' and ')}. With npm create, put -- before the options.`,
@@ -39,6 +51,7 @@ async function main() {
   console.log(`Created ${resolve(folder)}. To start it later, run npm install and npm run dev there.`);
   if (values['no-start']) return;
   for (const command of ['npm install --no-audit --no-fund', 'npm run dev']) {
+    console.log(`Running ${command} ...`);
     // On Windows, npm is a shell script.
     const { status, signal } = spawnSync(command, { cwd: folder, stdio: 'inherit', shell: true });
     if (signal) return;
@@ -60,7 +73,7 @@ function create(folder, template) {
   if (!existsSync(own('vendor')))
     throw new Error('this copy contains no client and no server. Run make release, and use its tarball.');
   cpSync(own('vendor'), join(folder, 'vendor'), { recursive: true });
-  for (const part of ['shared', template]) cpSync(own('templates', part), folder, { recursive: true });
+  for (const part of ['shared', ...PARTS[template]]) cpSync(own('templates', part), folder, { recursive: true });
   // npm leaves files named .gitignore out of packages.
   renameSync(join(folder, 'gitignore'), join(folder, '.gitignore'));
 

@@ -6,6 +6,7 @@ import json
 import os
 import re
 import shutil
+import signal
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -16,8 +17,10 @@ from playwright.sync_api import Browser, Page, expect
 
 from scripts import release
 from tests.browser.conftest import Open, window_opener
+from tests.support import three_template as three
 from tests.support.free_ports import free_port
 from tests.support.fresh_projects import documented_commands, run, serving, write_samples
+from tests.support.openid_provider import openid_provider
 from tests.support.server_process import ROOT, RunningServer
 from tests.support.static_file_host import serve_files
 from tests.support.waiting import wait_for
@@ -188,7 +191,10 @@ def edit_together(open_window: Open, url: str) -> None:
     mine, theirs = (page.get_by_role("article").nth(3) for page in (ada, bob))
     mine.get_by_role("textbox").press_sequentially("Hi 你好")
     expect(theirs.get_by_role("textbox")).to_have_value("Hi 你好")
-    theirs.get_by_label("Pink").click()
+    theirs.get_by_role("button", name="Properties").click()
+    bob.get_by_role("combobox", name="Colour").select_option(label="Pink")
+    bob.get_by_role("button", name="Close", exact=True).click()
+    expect(bob.get_by_role("combobox", name="Colour")).to_be_hidden()
     expect(mine).to_have_class("note pink")
     mine.get_by_label("Move note").hover()
     ada.mouse.down()
@@ -245,4 +251,81 @@ def test_the_development_server_follows_the_contract(downloads: Path, chromium: 
         expect(page.get_by_text("would lose values")).to_be_visible()
         assert page.evaluate(evaluate("store.get('note/welcome-0/votes')")) == 8
         assert "upgraded, with losses" in run(re.findall(r".+ --yes", log.read_text())[-1], editor)
-    assert "no authentication" in run("npx vite --host 127.0.0.2", editor, status=1)
+
+        assert "did not start" in (second := run("npx vite", editor, status=1)), "the data directory is in use"
+        contract.write_text("{")
+        expect(page.locator("vite-error-overlay")).to_contain_text("board.schema.json")
+        (server,) = run(f"pgrep -f '^{editor}/.sharelite/venv/bin/python -m sharelite serve'", editor).split()
+        os.kill(int(server), signal.SIGKILL)
+        wait_for(lambda: "The Sharelite server has stopped (SIGKILL)" in log.read_text())
+    assert "board.schema.json" in (invalid := run("npx vite", editor, status=1))
+    assert not re.search(r"^ +at |Traceback", log.read_text() + second + invalid, re.MULTILINE)
+
+
+@pytest.fixture(scope="module")
+def scene_editor(release_files: list[Path]) -> Iterator[Path]:
+    """The template `three`, with its packages."""
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
+        shutil.copy(next(file for file in release_files if file.name.startswith("create-")), folder)
+        run(f"{documented_commands('npx').replace('react', 'three')} --no-start", Path(folder))
+        run("npm install", Path(folder, "my-editor"))
+        yield Path(folder, "my-editor")
+
+
+def test_two_customers_and_a_guest_use_the_scene_editor(scene_editor: Path, tmp_path: Path, chromium: Browser) -> None:
+    with serving(f"{WITH_UV} npm run dev", scene_editor) as url, window_opener(chromium) as open_window:
+        ada = three.log_in(open_window(url), "Ada")
+        three.create_project(ada, "Harbour")
+        ben = three.log_in(open_window(url), "Ben")
+        ben.get_by_role("link", name="Harbour").click()
+        three.drag_and_undo(ada, ben)
+        three.cancel_and_confirm(ada, ben)
+        three.upload(ada, ben, tmp_path)
+
+        three.expire_token(ben)
+        with ben.expect_request("**/dev-login/token"):
+            ben.reload()
+        ben.get_by_role("button", name="All projects").click()
+        ben.get_by_role("button", name="Log out").click()
+        li = three.log_in(ben, "李白")
+        expect(li.get_by_role("heading", level=2)).to_have_text(["globex"])
+        li.goto(ada.url)
+        expect(li.get_by_role("alert")).to_contain_text("does not exist")
+        li.close()
+
+        guest = open_window("about:blank")
+        with guest.expect_response("**/red%20brick.png"):
+            guest.goto(three.create_link(ada))
+        three.select(guest, "Cabin")
+        expect(three.position_x(guest)).not_to_be_editable()
+        expect(guest.get_by_text("View only")).to_be_visible()
+        expect(three.button(guest, "Add a box")).to_have_count(0)
+        three.select(ada, "Cabin")
+        three.button(ada, "Delete").click()
+        expect(guest.get_by_role("navigation").get_by_role("button")).to_have_text(["Ground", "Tree", "hall #1"])
+
+
+def test_the_scene_editor_is_deployed_as_its_readme_says(scene_editor: Path, tmp_path: Path, open_window: Open) -> None:
+    readme = (scene_editor / "README.md").read_text("utf-8")
+    files = dict(re.findall(r"```\w+ (\S+)\n(.*?)```", readme, re.DOTALL))
+    (scene_editor / "dist").mkdir(exist_ok=True)
+    with serve_files(site=scene_editor / "dist") as host, openid_provider(f"{host.url}/site/index.html") as issuer:
+        (tmp_path / "keys.json").write_text(files["keys.json"].replace("https://login.example", issuer))
+        options = ("--contracts", str(scene_editor / "contracts"), "--keys", str(tmp_path / "keys.json"))
+        with RunningServer(tmp_path / "data", *options, "--origin", host.url) as server:
+            settings = files[".env.production"].replace("https://login.example", issuer)
+            (scene_editor / ".env.production").write_text(settings.replace("https://sharelite.example", server.url))
+            run("npm run build", scene_editor)
+            built = b"".join(file.read_bytes() for file in scene_editor.glob("dist/assets/*.js"))
+            assert (issuer.encode() in built, b"dev-login" in built, b"Lovelace" in built) == (True, False, False)
+
+            eve = open_window(f"{host.url}/site/index.html")
+            eve.route("https://fonts.googleapis.com/**", lambda route: route.abort())  # in the provider's pages
+            three.button(eve, "Log in").click()
+            eve.locator("[name=login]").fill("eve")
+            eve.locator("[name=password]").fill("any")
+            three.button(eve, "Sign-in").click()
+            three.button(eve, "Continue").click()
+            expect(eve.get_by_role("heading", level=2)).to_have_text(["acme"])
+            three.create_project(eve, "Quarry")
+            three.upload(eve, open_window(three.create_link(eve)), tmp_path)

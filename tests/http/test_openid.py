@@ -6,7 +6,6 @@ import base64
 import hashlib
 import json
 import secrets
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -14,7 +13,7 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.support.server_process import ROOT
+from tests.support.openid_provider import openid_provider
 from tests.support.server_thread import TIMEOUT, ServerThread
 from tests.support.tenants import Caller
 
@@ -24,15 +23,8 @@ CLIENT = {"client_id": "editor", "redirect_uri": "https://app.example/"}
 @pytest.fixture(scope="module")
 def provider() -> Iterator[dict[str, Any]]:
     """The discovery document of a running provider."""
-    with subprocess.Popen(
-        ["node", ROOT / "tests/support/openid_provider.mjs"], stdout=subprocess.PIPE, text=True
-    ) as node:
-        try:
-            assert node.stdout is not None
-            issuer = next(line.split()[1] for line in node.stdout if line.startswith("ready "))
-            yield httpx.get(f"{issuer}/.well-known/openid-configuration", timeout=TIMEOUT).json()
-        finally:
-            node.kill()
+    with openid_provider(CLIENT["redirect_uri"]) as issuer:
+        yield httpx.get(f"{issuer}/.well-known/openid-configuration", timeout=TIMEOUT).json()
 
 
 def log_in(provider: dict[str, Any], user: str) -> dict[str, str]:

@@ -3,6 +3,8 @@ import { shareliteServer, shareliteTypes } from 'sharelite/vite';
 import { defineConfig } from 'vite';
 
 export default defineConfig({
+  // The property panel has the directive 'use client', which only matters to React's server rendering.
+  build: { rolldownOptions: { checks: { moduleLevelDirective: false } } },
   plugins: [
     svelte(),
     shareliteTypes({ contracts: 'contracts', output: 'src/contracts' }),

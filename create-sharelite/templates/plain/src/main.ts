@@ -1,5 +1,6 @@
 import { createUndoManager } from 'sharelite';
-import { COLORS, addNote, deleteNote, dragNote, nudgeNote, updateNote, type Pointer } from './board';
+import { mountPropertyPanel } from 'sharelite/panel';
+import { addNote, deleteNote, dragNote, nudgeNote, presence, updateNote, type Pointer } from './board';
 import { store } from './store';
 import { texts } from './texts';
 
@@ -35,7 +36,16 @@ const header = element(
   element('a', { href: '.', target: '_blank', rel: 'noopener' }, texts.secondWindow),
   status,
 );
-document.getElementById('app')!.append(header, board, pointers);
+const form = element('div', {});
+const panel = mountPropertyPanel(form, { store, presence });
+const close = element('button', { className: 'close', ariaLabel: texts.close, onclick: () => select(undefined) }, '×');
+const aside = element('aside', { hidden: true }, form, close);
+document.getElementById('app')!.append(header, board, pointers, aside);
+
+function select(id: string | undefined) {
+  aside.hidden = id === undefined;
+  panel.update({ path: id && `note/${id}` });
+}
 
 function showHeader() {
   undo.disabled = !steps.canUndo;
@@ -61,13 +71,7 @@ function createNote(id: string) {
     element(
       'footer',
       {},
-      ...COLORS.map((color) =>
-        element('button', {
-          className: `swatch ${color}`,
-          ariaLabel: texts.colors[color],
-          onclick: () => updateNote(note(), { color }),
-        }),
-      ),
+      element('button', { className: 'properties', onclick: () => select(id) }, texts.properties),
       element('button', { className: 'delete', ariaLabel: texts.delete, onclick: () => deleteNote(note()) }, '×'),
     ),
   );

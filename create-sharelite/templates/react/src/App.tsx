@@ -1,11 +1,14 @@
+import { useState } from 'react';
+import { PropertyPanel } from 'sharelite/panel';
 import { useList, usePresence, useStatus, useUndo } from 'sharelite/react';
-import { COLORS, addNote, deleteNote, dragNote, nudgeNote, updateNote, type Note, type Pointer } from './board';
+import { addNote, deleteNote, dragNote, nudgeNote, presence, updateNote, type Note, type Pointer } from './board';
 import { texts } from './texts';
 
 export function App() {
   const notes = useList('note');
   const { connection } = useStatus();
   const { canUndo, canRedo, undo, redo } = useUndo();
+  const [selected, select] = useState<string>();
   return (
     <>
       <header>
@@ -28,15 +31,23 @@ export function App() {
       </header>
       <main>
         {notes.map((note) => (
-          <StickyNote key={note.id} note={note} />
+          <StickyNote key={note.id} note={note} onOpen={() => select(note.id)} />
         ))}
         <Pointers />
       </main>
+      {selected && (
+        <aside>
+          <PropertyPanel path={`note/${selected}`} presence={presence} />
+          <button className="close" aria-label={texts.close} onClick={() => select(undefined)}>
+            ×
+          </button>
+        </aside>
+      )}
     </>
   );
 }
 
-function StickyNote({ note }: { note: Note }) {
+function StickyNote({ note, onOpen }: { note: Note; onOpen(): void }) {
   return (
     <article className={`note ${note.color}`} style={{ left: note.x, top: note.y }}>
       <button
@@ -52,14 +63,9 @@ function StickyNote({ note }: { note: Note }) {
         onChange={(event) => updateNote(note, { text: event.target.value })}
       />
       <footer>
-        {COLORS.map((color) => (
-          <button
-            key={color}
-            className={`swatch ${color}`}
-            aria-label={texts.colors[color]}
-            onClick={() => updateNote(note, { color })}
-          />
-        ))}
+        <button className="properties" onClick={onOpen}>
+          {texts.properties}
+        </button>
         <button className="delete" aria-label={texts.delete} onClick={() => deleteNote(note)}>
           ×
         </button>

@@ -1,6 +1,7 @@
 <script lang="ts">
+  import { mountPropertyPanel } from 'sharelite/panel';
   import { list, peers, status, undo } from 'sharelite/svelte';
-  import { COLORS, addNote, deleteNote, dragNote, nudgeNote, updateNote, type Pointer } from './board';
+  import { addNote, deleteNote, dragNote, nudgeNote, presence, updateNote, type Pointer } from './board';
   import { store } from './store';
   import { texts } from './texts';
 
@@ -8,6 +9,7 @@
   const sync = status(store);
   const others = peers(store);
   const steps = undo(store);
+  let selected = $state<string>();
 </script>
 
 <header>
@@ -24,9 +26,7 @@
       <button class="handle" aria-label={texts.move} onpointerdown={(event) => dragNote(note, event)} onkeydown={(event) => nudgeNote(note, event)}></button>
       <textarea bind:value={() => note.text, (text) => updateNote(note, { text })} maxlength="500" placeholder={texts.placeholder}></textarea>
       <footer>
-        {#each COLORS as color}
-          <button class="swatch {color}" aria-label={texts.colors[color]} onclick={() => updateNote(note, { color })}></button>
-        {/each}
+        <button class="properties" onclick={() => (selected = note.id)}>{texts.properties}</button>
         <button class="delete" aria-label={texts.delete} onclick={() => deleteNote(note)}>×</button>
       </footer>
     </article>
@@ -38,3 +38,9 @@
     {/if}
   {/each}
 </main>
+{#if selected}
+  <aside>
+    <div {@attach (element) => mountPropertyPanel(element, { store, presence, path: `note/${selected}` }).unmount}></div>
+    <button class="close" aria-label={texts.close} onclick={() => (selected = undefined)}>×</button>
+  </aside>
+{/if}

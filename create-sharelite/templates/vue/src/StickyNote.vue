@@ -1,9 +1,10 @@
 <script setup lang="ts">
 import { computed } from 'vue';
-import { COLORS, deleteNote, dragNote, nudgeNote, updateNote, type Note } from './board';
+import { deleteNote, dragNote, nudgeNote, updateNote, type Note } from './board';
 import { texts } from './texts';
 
 const { note } = defineProps<{ note: Note }>();
+defineEmits<{ open: [] }>();
 const text = computed({ get: () => note.text, set: (text) => updateNote(note, { text }) });
 </script>
 
@@ -12,7 +13,7 @@ const text = computed({ get: () => note.text, set: (text) => updateNote(note, { 
     <button class="handle" :aria-label="texts.move" @pointerdown="dragNote(note, $event)" @keydown="nudgeNote(note, $event)" />
     <textarea v-model="text" maxlength="500" :placeholder="texts.placeholder" />
     <footer>
-      <button v-for="color in COLORS" :key="color" class="swatch" :class="color" :aria-label="texts.colors[color]" @click="updateNote(note, { color })" />
+      <button class="properties" @click="$emit('open')">{{ texts.properties }}</button>
       <button class="delete" :aria-label="texts.delete" @click="deleteNote(note)">×</button>
     </footer>
   </article>

@@ -1,13 +1,13 @@
 /** What users can do on the board. Every write is visible at once and is sent in the background. */
-import { newId, shareDraft, showDrafts, type ValueAt } from 'sharelite';
+import { newId, shareDraft, showDrafts, type Tree, type ValueAt } from 'sharelite';
 import type { Project } from './contracts/board';
 import { store } from './store';
 import { texts } from './texts';
 
 export type Note = ValueAt<Project, 'note'>[number];
-export type Pointer = { name: string; x: number; y: number };
+export type Pointer = { name: string; x: number; y: number; field?: string | null };
 
-export const COLORS = ['yellow', 'green', 'blue', 'pink'] as const;
+const COLORS = ['yellow', 'green', 'blue', 'pink'] as const;
 const ARROWS: Record<string, [number, number]> = {
   ArrowLeft: [-24, 0],
   ArrowRight: [24, 0],
@@ -76,10 +76,18 @@ export function nudgeNote(note: Note, event: KeyboardEvent) {
 
 // Show the drags of other users, and share this user's pointer. Neither is stored.
 showDrafts(store);
-const name = `${texts.guest} ${Math.ceil(Math.random() * 99)}`;
-addEventListener('pointermove', ({ pageX, pageY }) =>
-  store.presence.set({ name, x: pageX, y: pageY } satisfies Pointer),
-);
+let pointer: Pointer = { name: `${texts.guest} ${Math.ceil(Math.random() * 99)}`, x: 0, y: 0 };
+function publish(changes: Partial<Pointer>) {
+  pointer = { ...pointer, ...changes };
+  store.presence.set(pointer);
+}
+addEventListener('pointermove', ({ pageX, pageY }) => publish({ x: pageX, y: pageY }));
+
+/** For the property panel, which shows who else is in a field. It must not replace the pointer. */
+export const presence = {
+  announce: (field: string | null) => publish({ field }),
+  field: (state: Tree) => (state as Pointer | null)?.field ?? undefined,
+};
 
 // A hot update of this file would add the listeners above a second time.
 import.meta.hot?.accept(() => location.reload());
