@@ -17,6 +17,7 @@ NAVIGATION = {
         "docs/first-steps.md": ("First steps", "快速上手"),
         "docs/react.md": ("React", "React"),
         "docs/vue.md": ("Vue", "Vue"),
+        "docs/three.md": ("three.js", "three.js"),
         "docs/bundlers.md": ("Next.js, bundlers, Node", "Next.js、打包工具与 Node"),
         "docs/console.md": ("Console", "控制台"),
         "docs/concepts.md": ("Concepts", "核心概念"),
