@@ -23,7 +23,7 @@ from tests.support.project_assets import AssetFiles, ProjectAssets
 from tests.support.sample_files import SITE, landscape
 from tests.support.scene_editor import Scene
 from tests.support.server_process import ROOT, RunningServer
-from tests.support.web_console import button, follow
+from tests.support.web_console import button, follow, run_sql
 
 PICTURES = ROOT / "demo/pictures"
 ANIMATION = "together"
@@ -142,28 +142,31 @@ def panel_of(scene: Scene) -> Page:
 
 
 def console(stage: Stage) -> Page:
-    """The console with a nested list."""
+    """The elements of the building in the console."""
     page = stage.browser.new_context(viewport=LOW).new_page()
     page.set_default_timeout(TIMEOUT)
     page.goto(stage.url)
-    follow(page, "World", "route")
-    page.locator("button.chip").nth(2).click()
-    page.locator(".nested tbody [type=checkbox]").first.wait_for()
+    follow(page, "Riverside offices", "Elements")
+    page.locator("[aria-readonly=false]").first.wait_for()
+    page.locator("[data-column=storey] [title]").first.wait_for()
     page.locator(".avatar").first.wait_for()
     return page
 
 
 def console_history(stage: Stage) -> Page:
-    """The history in the console after an edit, in the dark theme."""
+    """The history in the console after two edits, in the dark theme."""
     page = console(stage)
     button(page, "Dark theme").click()
-    follow(page, "SQL")
-    changes = """population = population + 4200, note = 'Census', "icon.color" = '#ff8800'"""
-    page.get_by_label("SQL").fill(f"UPDATE annotation SET {changes} WHERE name IN ('Oslo', 'Shanghai')")
-    button(page, "Run").click()
-    page.locator(".result").wait_for()
-    follow(page, "History")
-    page.locator("ins").first.wait_for()
+    for statement in (
+        """UPDATE annotation SET "icon.size" = 40 WHERE id = 'muster'""",
+        "UPDATE element SET status = 'built', cost = cost + 400 "
+        "WHERE id IN (SELECT id FROM element WHERE status = 'started' LIMIT 3)",
+    ):
+        run_sql(page, statement)
+        page.locator(".result").wait_for()
+        follow(page, "History")
+    page.locator(".change b").first.wait_for()
+    page.locator(".summary").get_by_text("Assembly point").wait_for()
     return page
 
 
