@@ -43,28 +43,32 @@ export function referencedRow(
   return { table: schema.tables.get(reference.table)!, columns: reference.target, values: values as Key };
 }
 
-/** The value of a property. A choice is shown by its title, and a reference by the name of its `target`. */
-export function PropertyValue({
-  table,
-  leaf,
-  value,
-  target,
-  at,
-  limit,
-}: {
+interface ValueProps {
   table: Table;
   leaf: Leaf;
   value: Tree | undefined;
   target: RowTarget | undefined;
   at?: number;
   limit?: number;
-}) {
+}
+
+/** The value of a property. A choice is shown by its title, and a reference by the name of its `target`. */
+export function PropertyValue(props: ValueProps) {
+  const { table, leaf, value, target } = props;
   const { schema } = useProject();
-  const text = toText(value, leaf);
-  const title = useRowName(target, at) ?? choiceTitle(columnField(schema, table, leaf.column), value);
+  // A page has hundreds of cells, and only references need a query.
+  if (target) return <ReferenceValue {...props} />;
+  return <TitledValue {...props} title={choiceTitle(columnField(schema, table, leaf.column), value)} />;
+}
+
+function ReferenceValue(props: ValueProps) {
+  return <TitledValue {...props} title={useRowName(props.target, props.at)} />;
+}
+
+function TitledValue({ leaf, value, limit, title }: ValueProps & { title: string | undefined }) {
   if (title === undefined || title === String(value)) return <ValueText value={value} leaf={leaf} limit={limit} />;
   return (
-    <span className="value" title={text}>
+    <span className="value" title={toText(value, leaf)}>
       {title}
     </span>
   );
