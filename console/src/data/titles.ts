@@ -1,7 +1,7 @@
 /** What the contract calls tables, properties and values, in the language of the page. */
 import type { Tree } from 'sharelite';
 import { fieldsAt, type FieldNode } from 'sharelite/forms';
-import { columnSegments, type Contract, type Table } from 'sharelite/tables';
+import type { Contract, Table } from 'sharelite/tables';
 import { language } from '../app/state';
 import { t } from '../app/text';
 
@@ -15,7 +15,7 @@ export function tableField(contract: Contract, table: Table): FieldNode {
   if (cached?.language === language.get()) return cached.field;
   const field = table.parent
     ? fieldsAlong(contract, table.parent, table.name.slice(table.parent.name.length + 1)).at(-1)!
-    : fieldsAt(contract.document, columnSegments(table.name).join('/'), language.get());
+    : fieldsAt(contract.document, table.name, language.get());
   cache.set(table, { language: language.get(), field });
   return field;
 }
