@@ -13,7 +13,7 @@ const WORKER = 'service-worker.js';
 const OUT = '../server/static/demo';
 
 /** Not needed to start offline: the other engine, the read-only view, and the fonts of other scripts. */
-const OPTIONAL = /^(sql-wasm|sqljs|viewer|inter-(?!latin-wght))/;
+const OPTIONAL = /^(sql-wasm|sqljs|start-viewer|inter-(?!latin-wght))/;
 
 /** The built files for the service worker, which is built after them. `revision`: null if the name has a hash. */
 function builtFiles(): { url: string; revision: string | null }[] {

@@ -74,8 +74,6 @@ export const CHINESE = {
     '你无权访问此项目。请联系所有者，或输入其他访问令牌。',
   'This project does not exist, or you cannot read it. Check the address, or enter an access token.':
     '项目不存在，或你无权查看。请检查地址，或输入访问令牌。',
-  'This browser cannot draw 3D graphics here. Turn on hardware acceleration, or use another one.':
-    '此浏览器无法绘制 3D 图形。请开启硬件加速，或换用其他浏览器。',
   'This page could not be opened': '无法打开此页面',
   'Try again': '重试',
   'All sites': '所有工地',

@@ -126,8 +126,11 @@ it('shares the conditions with a window that opens later, in both directions (G6
   network.set({ isOffline: true });
   for (const one of [network, other]) onTestFinished(one.share('windows'));
   await vi.waitUntil(() => other.conditions.isOffline, 30_000);
+  const seen: boolean[] = [];
+  onTestFinished(network.subscribe(() => seen.push(network.conditions.isOffline)));
   other.set({ isOffline: false });
   await vi.waitUntil(() => store.status.connection === 'online', 30_000);
+  expect(seen.at(-1)).toBe(false);
 });
 
 it('shows the selection, and a role that hides something', async () => {

@@ -21,11 +21,10 @@ export function Failure({ error }: { error: unknown }): ReactElement {
     forbidden: t('You have no access to this project. Ask its owner, or enter another access token.'),
     not_found: t('This project does not exist, or you cannot read it. Check the address, or enter an access token.'),
   };
-  const noWebGL = t('This browser cannot draw 3D graphics here. Turn on hardware acceleration, or use another one.');
   return (
     <div className="failure card" role="alert" data-testid="failed">
       <h1>{t('This page could not be opened')}</h1>
-      <p>{message.includes('WebGL') ? noWebGL : (reasons[code] ?? messageOf(error))}</p>
+      <p>{reasons[code] ?? messageOf(error)}</p>
       {DENIED_CODES.includes(code) && <Denied />}
       <footer>
         <Button primary onClick={() => location.reload()}>

@@ -170,7 +170,7 @@ function RowItem({ table, row, ...rest }: { table: string; row: Row } & Partial<
   function onKeyDownCapture(event: KeyboardEvent<HTMLElement>): void {
     const { key, altKey, currentTarget: item } = event;
     const neighbour = { ArrowUp: item.previousElementSibling, ArrowDown: item.nextElementSibling }[key];
-    if (key === 'v' && canEdit) toggle();
+    if (key === 'h' && canEdit) toggle();
     else if (altKey && canMove && neighbour) moveLayer(path, (neighbour as HTMLElement).dataset.row, item);
     else return;
     event.preventDefault();
@@ -199,7 +199,7 @@ function RowItem({ table, row, ...rest }: { table: string; row: Row } & Partial<
         <IconButton
           label={row.isShown ? t('Hide') : t('Show')}
           icon={row.isShown ? Eye : EyeOff}
-          keys="V"
+          keys="H"
           tabIndex={-1}
           onClick={toggle}
         />

@@ -1,7 +1,8 @@
 /** The editor: the views in the middle, the tree and the panel beside them, or in sheets on a phone. */
 import { Expand, History, ListTree, SlidersHorizontal } from 'lucide-react';
 import type { ComponentType, ReactElement } from 'react';
-import { useStatus } from 'sharelite/react';
+import { PANEL_DRAFT } from 'sharelite/panel';
+import { useDraft, useStatus } from 'sharelite/react';
 import { address } from '../address';
 import { useCell } from '../cell';
 import { Drops } from '../drop/Drops';
@@ -23,6 +24,8 @@ import { Tree } from './Tree';
 import { RoleBanner } from './ViewAs';
 
 export function createPage(opened: Opened): ComponentType {
+  // On a phone, the panel that lists them may be closed.
+  opened.store.on('rejected', () => sheet.set('panel'));
   return pageOf(createApp(opened, new Stage()), address.has('wall') ? Wall : Workspace);
 }
 
@@ -56,11 +59,13 @@ function Workspace(): ReactElement {
 function Tabs(): ReactElement {
   const { viewer, selection } = useApp();
   const { hides } = useStatus();
+  const isUnsaved = useDraft([], { name: PANEL_DRAFT }).changes.length > 0;
   const open = useCell(sheet);
   const tab = (name: typeof open, icon: typeof History, label: string): ReactElement => (
     <Button
       icon={icon}
       data-tab={name}
+      data-unsaved={(name === 'panel' && isUnsaved) || undefined}
       aria-pressed={open === name}
       onClick={() => sheet.set(open === name ? undefined : name)}
     >

@@ -54,7 +54,13 @@ export function Menu({ label, actions }: { label: string; actions: (Action | fal
         {actions.map(
           (action) =>
             action && (
-              <Button key={action.label} icon={action.icon} popoverTarget={id} onClick={action.run}>
+              <Button
+                key={action.label}
+                icon={action.icon}
+                popoverTarget={id}
+                popoverTargetAction="hide"
+                onClick={action.run}
+              >
                 {action.label}
               </Button>
             ),
@@ -77,7 +83,11 @@ interface DialogProps {
   children: ReactNode;
 }
 
-const showModal = (element: HTMLDialogElement | null): void => element?.showModal();
+function showModal(element: HTMLDialogElement | null): void {
+  element?.showModal();
+  // The first control gets the focus, and may be at the end.
+  element?.scrollTo(0, 0);
+}
 
 export function Dialog({ title, submit, onSubmit, className = '', children }: DialogProps): ReactElement {
   const [state, setState] = useState<{ isBusy?: boolean; error?: string }>({});

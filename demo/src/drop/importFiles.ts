@@ -94,14 +94,16 @@ async function addLayer(app: App, source: Source, path: string, files: Files, ti
   const { x, y, z } = positionOf(app, source);
   const layer = { id: newId(), name, chineseName: '', kind: source.kind, file: added.ref(path), position: { x, y, z } };
   const isAdded = app.editing.transact((transaction) => transaction.insert('layer', layer));
-  if (isAdded) app.selection.set([`layer/${layer.id}`]);
-  else await app.assets.discard(added.id);
+  if (!isAdded) return app.assets.discard(added.id);
+  const row = `layer/${layer.id}`;
+  app.selection.set([row]);
+  void app.stage!.boundsOfLayer(row).then(() => app.stage!.frameRows([row]));
 }
 
 /** Scans of one place get the same offset, so that they stay aligned. Other files go where the user is looking. */
 function positionOf({ store, stage }: App, { kind, bounds }: Source): Vector {
   if (!bounds) {
-    const { x, y } = stage!.viewports.get()[0]!.controls.getTarget(new Vector3()).round();
+    const { x, y } = stage!.viewports.get()[0]?.controls.getTarget(new Vector3()).round() ?? new Vector3();
     return kind === 'tiles' ? new Vector3() : { x, y, z: kind === 'panorama' ? 1.7 : 0 };
   }
   const base = bounds.getCenter(new Vector3()).setZ(bounds.min.z).round();

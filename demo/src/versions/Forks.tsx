@@ -43,6 +43,7 @@ function Merge({ source }: { source: Project }): ReactElement {
   const { manager } = useUndo();
   const name = nameOf(namesOf(source));
   const { value, error } = useAnswer(() => historyOf(app).previewMerge(source.id, { prefer: 'theirs' }), []);
+  const hasChanges = Object.keys(value?.rows ?? {}).length > 0;
   // A fork has a name of its own, which is no conflict for the user.
   const conflicts = value?.conflicts.filter(
     ({ table, property }) => table !== 'site' || !/name$/i.test(property ?? ''),
@@ -59,11 +60,11 @@ function Merge({ source }: { source: Project }): ReactElement {
     notify(t('Merged {name}', { name }));
   }
   return (
-    <Dialog title={t('Merge {name}', { name })} submit={value?.changed ? t('Merge') : undefined} onSubmit={merge}>
+    <Dialog title={t('Merge {name}', { name })} submit={hasChanges ? t('Merge') : undefined} onSubmit={merge}>
       {error !== undefined && <p role="alert">{messageOf(error)}</p>}
       {value && (
         <p>
-          {value.changed
+          {hasChanges
             ? t('These changes come into this site, which keeps its name:')
             : t('There is nothing new to merge.')}
         </p>
