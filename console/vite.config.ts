@@ -14,12 +14,8 @@ export default defineConfig({
     chunkSizeWarningLimit: 900,
     reportCompressedSize: false,
     rolldownOptions: {
-      // The demo loads `import.js` for dropped files.
-      input: { index: 'index.html', import: 'src/projects/importFile.ts' },
-      preserveEntrySignatures: 'allow-extension',
       // "use client" in libraries is meant for server rendering.
       checks: { moduleLevelDirective: false },
-      output: { entryFileNames: ({ name }) => (name === 'import' ? 'import.js' : 'assets/[name]-[hash].js') },
     },
   },
   worker: { format: 'es' },

@@ -1,4 +1,4 @@
-/** Imports a file: uploads it in pieces, then polls the server until the project is ready. The demo uses this too. */
+/** Imports a file: uploads it in pieces, then polls the server until the project is ready. */
 const POLL_MS = 300;
 const RETRY_MS = 1000;
 const RETRIES = 6;
