@@ -4,6 +4,7 @@
  */
 export type { Branch, Contract, Leaf, List, Table } from './contract/model.js';
 export { readContract } from './contract/read-contract.js';
+export { tableFields } from './forms/fields.js';
 export { renamed, tableOf, tableSince } from './contract/renames.js';
 
 export { columnSegments, listPath, rowPath } from './paths/build-paths.js';

@@ -67,6 +67,13 @@ export function fieldsAt(document: Record<string, unknown>, path: string, langua
   return objectNode(place.node.name, place.node.schema, place.node.properties, true, language);
 }
 
+/** Like `fieldsAt` for the rows of a table, also if no path leads to it, as with a slash in its name. */
+export function tableFields(table: Table, language = ''): FieldNode {
+  const { name, root, parent } = table;
+  if (table.singleton) return objectNode(name, root.schema, root.properties, true, language);
+  return listNode(parent ? name.slice(name.lastIndexOf('.') + 1) : name, table, language);
+}
+
 const LABEL_PROPERTIES = ['name', 'title', 'label'];
 
 /**

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import type { Sent, Store, Tree } from '../../src/api.js';
 import { bindField, fieldsAt, type Field, type FieldState } from '../../src/forms/index.js';
+import { readContract, tableFields } from '../../src/tables.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
@@ -91,6 +92,11 @@ describe('fields of a contract', () => {
     const door = { type: 'array', title: 'Doors', 'x-i18n': { zh: { title: '门' } }, items };
     expect(fieldsAt({ properties: { door } }, 'door')).toMatchObject({ title: 'Doors', itemTitle: 'Door' });
     expect(fieldsAt({ properties: { door } }, 'door', 'zh').title).toBe('门');
+  });
+
+  it('can be listed for a table that no path leads to', () => {
+    const { tables } = readContract({ properties: { 'in/out': { type: 'array', items: { type: 'object' } } } }, '');
+    expect(tableFields(tables.get('in/out')!).title).toBe('In/out');
   });
 
   it('can be listed for a list, an object or one property (G4)', () => {

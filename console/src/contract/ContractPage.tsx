@@ -80,9 +80,7 @@ function Property({ table, leaf }: { table: Table; leaf: Leaf }) {
       <td>
         <code>{leaf.column}</code>
         <small className="soft">
-          {[columnTitle(schema, table, leaf.column), columnField(schema, table, leaf.column)?.description]
-            .filter(Boolean)
-            .join(' · ')}
+          {[columnTitle(table, leaf.column), columnField(table, leaf.column)?.description].filter(Boolean).join(' · ')}
         </small>
       </td>
       <td className="soft">{typeName(leaf)}</td>

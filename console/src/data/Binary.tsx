@@ -35,8 +35,8 @@ interface Props {
 
 /** The size of a binary value, with buttons to download and replace it. */
 export function Binary({ table, leaf, size, stored, onUpload, tabIndex }: Props) {
-  const { project, schema } = useProject();
-  const name = columnTitle(schema, table, leaf.column);
+  const { project } = useProject();
+  const name = columnTitle(table, leaf.column);
   const picker = useRef<HTMLInputElement>(null);
   const download = async ({ key, at }: Props['stored']) => {
     const bytes = await readValue(

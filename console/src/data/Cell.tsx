@@ -24,8 +24,8 @@ interface Props {
 
 export function Cell({ table, leaf, row, value, onDemand, at }: Props) {
   const { project, schema, isEditor } = useProject();
-  const title = columnTitle(schema, table, leaf.column);
-  const choices = columnField(schema, table, leaf.column)?.choices;
+  const title = columnTitle(table, leaf.column);
+  const choices = columnField(table, leaf.column)?.choices;
   const cell = useRef<HTMLTableCellElement>(null);
   const [edit, setEdit] = useState<{ before: string; text: string; error?: string }>();
   /** While it is set, moving the focus must not save the input. */

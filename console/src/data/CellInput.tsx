@@ -30,7 +30,7 @@ export function CellInput({ table, leaf, text, onText, ...attributes }: Props) {
   };
   const choices = isBoolean(leaf)
     ? [true, false].map((value) => ({ value, title: String(value) }))
-    : columnField(schema, table, leaf.column)?.choices;
+    : columnField(table, leaf.column)?.choices;
   if (choices) {
     const titles = new Map(choices.map(({ value, title }) => [toText(value, leaf), title]));
     const options = new Set([...(leaf.default === undefined ? [''] : []), ...titles.keys(), text]);
@@ -77,7 +77,7 @@ export function CellInput({ table, leaf, text, onText, ...attributes }: Props) {
 function Suggestions({ id, table: name, column, text }: { id: string; table: string; column: string; text: string }) {
   const { project, schema } = useProject();
   const table = schema.tables.get(name)!;
-  const columns = [column, ...nameColumns(schema, table)];
+  const columns = [column, ...nameColumns(table)];
   const { sql, params } = combine(
     columns.map((each) => condition(table, [each, 'contains', text])),
     'OR',
@@ -98,7 +98,7 @@ function Suggestions({ id, table: name, column, text }: { id: string; table: str
           <option
             key={index}
             value={toText(cells.get(column))}
-            label={rowLabel(tableField(schema, table), Object.fromEntries(cells))}
+            label={rowLabel(tableField(table), Object.fromEntries(cells))}
           />
         ))}
     </datalist>

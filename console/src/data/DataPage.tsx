@@ -71,7 +71,7 @@ export function DataPage() {
         view={view}
         onChange={({ page, sort, isDescending }) => setQuery({ page, sort, order: isDescending ? 'desc' : undefined })}
       >
-        <Search table={tableTitle(schema, table)} value={view.search ?? ''} />
+        <Search table={tableTitle(table)} value={view.search ?? ''} />
         <DialogButton
           title={t('Filter')}
           label={
@@ -86,8 +86,8 @@ export function DataPage() {
         {isEditor && !at && <ImportCsv project={project.id} table={table.name} />}
         {filters.map(([column, operator, text], index) => (
           <span key={index} className="chip">
-            {columnTitle(schema, table, column)} {operatorName(operator)}{' '}
-            {choicesFor(schema, table, column, operator)?.find(({ value }) => String(value) === text)?.title ?? text}
+            {columnTitle(table, column)} {operatorName(operator)}{' '}
+            {choicesFor(table, column, operator)?.find(({ value }) => String(value) === text)?.title ?? text}
             <IconButton
               icon="close"
               label={t('Remove filter')}
@@ -118,8 +118,8 @@ function parseFilters(text = '[]'): Filter[] | undefined {
 const operatorName = (operator: Operator): string => (isComparison(operator) ? operator : t(operator));
 
 /** The values that a filter can choose from. Choices of JSON properties are compared as text, which the user types. */
-function choicesFor(schema: Schema, table: Table, column: string, operator: Operator): FieldChoice[] | undefined {
-  const field = columnField(schema, table, column);
+function choicesFor(table: Table, column: string, operator: Operator): FieldChoice[] | undefined {
+  const field = columnField(table, column);
   return (operator === '=' || operator === '≠') && field?.kind !== 'json' ? field?.choices : undefined;
 }
 
@@ -159,10 +159,9 @@ function Search({ table, value }: { table: string; value: string }) {
 
 function FilterForm({ table, onAdd }: { table: Table; onAdd: (filter: Filter) => void }) {
   const [operator, setOperator] = useState<Operator>('=');
-  const { schema } = useProject();
   const [column, setColumn] = useState(table.root.leaves[0]?.column ?? '');
   const [text, setText] = useState('');
-  const choices = choicesFor(schema, table, column, operator);
+  const choices = choicesFor(table, column, operator);
   const hasValue = !operator.endsWith('empty');
   return (
     <Form
@@ -176,7 +175,7 @@ function FilterForm({ table, onAdd }: { table: Table; onAdd: (filter: Filter) =>
         <select onChange={({ target }) => setColumn(target.value)}>
           {table.root.leaves.map((leaf) => (
             <option key={leaf.column} value={leaf.column}>
-              {columnTitle(schema, table, leaf.column)}
+              {columnTitle(table, leaf.column)}
             </option>
           ))}
         </select>

@@ -30,12 +30,12 @@ interface RowProps {
 
 export function RowDialog({ onClose, ...props }: RowProps & { onClose: () => void }) {
   const { table, row, at } = props;
-  const { schema, onDemand } = useProject();
+  const { onDemand } = useProject();
   const [tab, setTab] = useState<'Properties' | 'History'>('Properties');
   const name = useNameOrKey({ table, rowKey: row.key, cells: Object.fromEntries(row.cells), at });
   const links = <Backlinks {...props} onFollow={onClose} />;
   return (
-    <Dialog className="panel" title={`${itemTitle(schema, table)} ${name}`.trim()} onClose={onClose}>
+    <Dialog className="panel" title={`${itemTitle(table)} ${name}`.trim()} onClose={onClose}>
       <code className="soft">{table.singleton ? table.name : `${table.name} / ${row.key.join(', ')}`}</code>
       <Switcher options={['Properties', 'History']} value={tab} onChange={setTab} />
       <div className="tab" hidden={tab !== 'Properties'}>
@@ -107,13 +107,12 @@ export function NewRowDialog({
   onDemand: OnDemandStore;
   onClose: () => void;
 }) {
-  const { schema } = useProject();
   const finish = (result: 'saved' | 'cancelled') => {
     if (result === 'saved') notify(t('Row added.'));
     onClose();
   };
   return (
-    <Dialog className="panel" title={t('New row in {table}', { table: tableTitle(schema, table) })} onClose={onClose}>
+    <Dialog className="panel" title={t('New row in {table}', { table: tableTitle(table) })} onClose={onClose}>
       <StoreProvider store={onDemand.store}>
         <Panel path={listPath(table, parent)} onDemand={onDemand} onDone={finish} />
       </StoreProvider>
@@ -159,7 +158,7 @@ function StoredValues({ table, row, at }: RowProps) {
   return (
     <dl className="stored">
       {inDisplayOrder(table, table.root.leaves).map((leaf) => {
-        const title = columnTitle(schema, table, leaf.column);
+        const title = columnTitle(table, leaf.column);
         return (
           <div key={leaf.column}>
             <dt title={leaf.column}>{title}</dt>
@@ -178,10 +177,7 @@ function Backlinks({ table, row, at, onFollow }: RowProps & { onFollow: () => vo
       .get(other.name)!
       .references.filter((reference) => reference.table === table.name && !reference.columns[0]!.startsWith('_parent.'))
       .map(({ columns, target }) => ({
-        label:
-          tableTitle(schema, other) +
-          TITLE_SEPARATOR +
-          columns.map((column) => columnTitle(schema, other, column)).join(', '),
+        label: tableTitle(other) + TITLE_SEPARATOR + columns.map((column) => columnTitle(other, column)).join(', '),
         to: rowsHref(
           project.id,
           other.name,

@@ -134,7 +134,7 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
                   checked={columns.includes(column)}
                   onChange={() => setChosenColumns(toggled(columns, column))}
                 />
-                <span className="grow">{columnTitle(schema, table, column)}</span>
+                <span className="grow">{columnTitle(table, column)}</span>
                 <code className="soft">{column}</code>
               </label>
             ))}
@@ -149,7 +149,7 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
       </div>
       <ErrorMessage error={error ?? count.error ?? loadError} />
       <div className="scroll" aria-busy={isPlaceholderData}>
-        <Grid label={tableTitle(schema, table)}>
+        <Grid label={tableTitle(table)}>
           <thead>
             <tr>
               <td className="control">
@@ -164,22 +164,22 @@ export function TableView({ table, parent, view, onChange, children }: Props) {
                 )}
               </td>
               <td className="control" />
-              {parentTable && <th title={parentTable.name}>{itemTitle(schema, parentTable)}</th>}
+              {parentTable && <th title={parentTable.name}>{itemTitle(parentTable)}</th>}
               {table.children.map(({ table: child }) => (
                 <th key={child.name} title={child.name}>
-                  {columnTitle(schema, table, child.name.slice(table.name.length + 1))} <small>list</small>
+                  {columnTitle(table, child.name.slice(table.name.length + 1))} <small>list</small>
                 </th>
               ))}
               {visibleLeaves.map((leaf) => (
                 <th
                   key={leaf.column}
-                  title={`${leaf.column}\n${columnField(schema, table, leaf.column)?.description ?? ''}`.trim()}
+                  title={`${leaf.column}\n${columnField(table, leaf.column)?.description ?? ''}`.trim()}
                   aria-sort={view.sort !== leaf.column ? undefined : view.isDescending ? 'descending' : 'ascending'}
                 >
                   <button tabIndex={-1} onClick={() => sortBy(leaf.column)}>
                     {table.key.includes(leaf.column) && <Icon name="key" />}
-                    {columnTitle(schema, table, leaf.column)}{' '}
-                    <small>{unitOf(columnField(schema, table, leaf.column)) ?? typeName(leaf)}</small>
+                    {columnTitle(table, leaf.column)}{' '}
+                    <small>{unitOf(columnField(table, leaf.column)) ?? typeName(leaf)}</small>
                     {view.sort === leaf.column && <Icon name={view.isDescending ? 'down' : 'up'} />}
                   </button>
                 </th>
@@ -289,21 +289,20 @@ const toggled = (list: string[], item: string): string[] =>
   list.includes(item) ? list.filter((other) => other !== item) : [...list, item];
 
 function ParentLink({ table, rowKey, at }: { table: Table; rowKey: Key; at: number | undefined }) {
-  const { project, schema } = useProject();
+  const { project } = useProject();
   const name = useNameOrKey({ table, rowKey, at });
   return (
     <a className="chip" tabIndex={-1} href={rowsHref(project.id, table.name, equalTo(table.key, rowKey), at)}>
-      <span className="value">{name || itemTitle(schema, table)}</span> →
+      <span className="value">{name || itemTitle(table)}</span> →
     </a>
   );
 }
 
 function NestedList({ table, parent, at }: { table: Table; parent: Key; at: number | undefined }) {
-  const { schema } = useProject();
   const [view, setView] = useState<View>({ filters: equalTo(table.key, parent), page: 0, at });
   return (
     <TableView table={table} parent={parent} view={view} onChange={setView}>
-      <b>{tableTitle(schema, table)}</b>
+      <b>{tableTitle(table)}</b>
       <code className="soft">{table.name}</code>
     </TableView>
   );

@@ -2,7 +2,7 @@
 import type { Key, Tree, Value } from 'sharelite';
 import { rowLabel } from 'sharelite/forms';
 import type { Leaf, Table } from 'sharelite/tables';
-import { useProject, type Reference, type Schema } from '../project/context';
+import type { Reference, Schema } from '../project/context';
 import { Icon } from '../ui/Icon';
 import { useRowName, type RowTarget } from './rowNames';
 import { choiceTitle, columnField, itemTitle, tableField, TITLE_SEPARATOR } from './titles';
@@ -55,10 +55,9 @@ interface ValueProps {
 /** The value of a property. A choice is shown by its title, and a reference by the name of its `target`. */
 export function PropertyValue(props: ValueProps) {
   const { table, leaf, value, target } = props;
-  const { schema } = useProject();
   // A page has hundreds of cells, and only references need a query.
   if (target) return <ReferenceValue {...props} />;
-  return <TitledValue {...props} title={choiceTitle(columnField(schema, table, leaf.column), value)} />;
+  return <TitledValue {...props} title={choiceTitle(columnField(table, leaf.column), value)} />;
 }
 
 function ReferenceValue(props: ValueProps) {
@@ -84,7 +83,7 @@ interface RowProps {
 
 /** The name of a row, or else its key. Empty for a key that says nothing: of a singleton, or hidden by the contract. */
 export function useNameOrKey({ table, rowKey, cells, at }: RowProps): string {
-  const known = rowLabel(tableField(useProject().schema, table), cells);
+  const known = rowLabel(tableField(table), cells);
   const isNeeded = !known && !table.singleton && rowKey.length === table.key.length;
   const found = useRowName(isNeeded ? { table, columns: table.key, values: rowKey } : undefined, at);
   if (table.singleton) return '';
@@ -95,7 +94,6 @@ export function useNameOrKey({ table, rowKey, cells, at }: RowProps): string {
 export function RowTitle(row: RowProps) {
   const { table, rowKey, at } = row;
   const name = useNameOrKey(row);
-  const { schema } = useProject();
   // The keys in nested lists are mostly random, and the row that contains the list says more.
   const isUseful = name !== '' && !(table.parent && name === String(rowKey.at(-1)));
   return (
@@ -106,7 +104,7 @@ export function RowTitle(row: RowProps) {
           {TITLE_SEPARATOR}
         </>
       )}
-      {itemTitle(schema, table)}
+      {itemTitle(table)}
       {isUseful && (
         <>
           {' '}

@@ -2,7 +2,7 @@
 import { useQuery } from '@tanstack/react-query';
 import type { Key, Value } from 'sharelite';
 import { labelProperties, rowLabel } from 'sharelite/forms';
-import { keyText, quoted, type Contract, type Table } from 'sharelite/tables';
+import { keyText, quoted, type Table } from 'sharelite/tables';
 import { runSql, type Statement } from '../app/api';
 import { liveKey, useProject } from '../project/context';
 import { byColumn, fromTable } from './rows';
@@ -18,14 +18,14 @@ export interface RowTarget {
 }
 
 /** The columns that can name a row. */
-export function nameColumns(contract: Contract, table: Table): string[] {
-  return labelProperties(tableField(contract, table)).filter((name) => (table.types.get(name) ?? 'BLOB') !== 'BLOB');
+export function nameColumns(table: Table): string[] {
+  return labelProperties(tableField(table)).filter((name) => (table.types.get(name) ?? 'BLOB') !== 'BLOB');
 }
 
 /** The name of a row. Undefined while it loads, and if the row is gone or has none. `at`: an earlier version. */
 export function useRowName(target: RowTarget | undefined, at?: number): string | undefined {
   const { project, schema } = useProject();
-  const selected = target ? nameColumns(schema, target.table) : [];
+  const selected = target ? nameColumns(target.table) : [];
   const source = [schema.hash, target?.table.name, target?.columns, selected];
   const key = ['name', ...source, target && keyText(target.values)];
   const { data } = useQuery({
@@ -34,7 +34,7 @@ export function useRowName(target: RowTarget | undefined, at?: number): string |
     enabled: selected.length > 0,
     staleTime: Infinity,
   });
-  return target && rowLabel(tableField(schema, target.table), data);
+  return target && rowLabel(tableField(target.table), data);
 }
 
 /** Rows that one statement reads. */

@@ -1,7 +1,7 @@
 /** What the contract calls tables, properties and values, in the language of the page. */
 import type { Tree } from 'sharelite';
-import { fieldsAt, type FieldNode } from 'sharelite/forms';
-import type { Contract, Table } from 'sharelite/tables';
+import type { FieldNode } from 'sharelite/forms';
+import { tableFields, type Table } from 'sharelite/tables';
 import { language } from '../app/state';
 import { t } from '../app/text';
 
@@ -10,19 +10,17 @@ export const TITLE_SEPARATOR = ' › ';
 const cache = new WeakMap<Table, { language: string; field: FieldNode }>();
 
 /** The fields of a table. */
-export function tableField(contract: Contract, table: Table): FieldNode {
+export function tableField(table: Table): FieldNode {
   const cached = cache.get(table);
   if (cached?.language === language.get()) return cached.field;
-  const field = table.parent
-    ? fieldsAlong(contract, table.parent, table.name.slice(table.parent.name.length + 1)).at(-1)!
-    : fieldsAt(contract.document, table.name, language.get());
+  const field = tableFields(table, language.get());
   cache.set(table, { language: language.get(), field });
   return field;
 }
 
 /** The objects that contain a column, and its own field. Empty for a column that is not a property. */
-function fieldsAlong(contract: Contract, table: Table, column: string): FieldNode[] {
-  const along = [tableField(contract, table)];
+function fieldsAlong(table: Table, column: string): FieldNode[] {
+  const along = [tableField(table)];
   for (const name of column.split('.')) {
     const field = along.at(-1)!.fields.find((each) => each.name === name);
     if (!field) return [];
@@ -31,27 +29,24 @@ function fieldsAlong(contract: Contract, table: Table, column: string): FieldNod
   return along.slice(1);
 }
 
-export const columnField = (contract: Contract, table: Table, column: string): FieldNode | undefined =>
-  fieldsAlong(contract, table, column).at(-1);
+export const columnField = (table: Table, column: string): FieldNode | undefined => fieldsAlong(table, column).at(-1);
 
 /** Such as "Icon › Size". `column` may also be an object or a nested list. */
-export function columnTitle(contract: Contract, table: Table, column: string): string {
-  const titles = fieldsAlong(contract, table, column).map(({ title }) => title);
+export function columnTitle(table: Table, column: string): string {
+  const titles = fieldsAlong(table, column).map(({ title }) => title);
   return titles.join(TITLE_SEPARATOR) || (column === table.order ? t('Order') : column);
 }
 
 /** Such as "Drawings › Points". */
-export function tableTitle(contract: Contract, table: Table): string {
+export function tableTitle(table: Table): string {
   const { parent, name } = table;
-  if (!parent) return tableField(contract, table).title;
-  return (
-    tableTitle(contract, parent) + TITLE_SEPARATOR + columnTitle(contract, parent, name.slice(parent.name.length + 1))
-  );
+  if (!parent) return tableField(table).title;
+  return tableTitle(parent) + TITLE_SEPARATOR + columnTitle(parent, name.slice(parent.name.length + 1));
 }
 
 /** What one row is, such as "Drawing". */
-export function itemTitle(contract: Contract, table: Table): string {
-  const field = tableField(contract, table);
+export function itemTitle(table: Table): string {
+  const field = tableField(table);
   return field.itemTitle ?? field.title;
 }
 

@@ -250,7 +250,7 @@ function Fork({ version }: { version: number }) {
 }
 
 const titleOfTable = (schema: Schema, name: string): string =>
-  schema.tables.has(name) ? tableTitle(schema, schema.tables.get(name)!) : name;
+  schema.tables.has(name) ? tableTitle(schema.tables.get(name)!) : name;
 
 function rowCounts(schema: Schema, { rows }: Pick<RollbackResult, 'rows'>): string {
   const kinds = ['inserted', 'updated', 'deleted'] as const;

@@ -62,7 +62,7 @@ export function Diff({ from, to }: { from: number; to: number }) {
                 ) : (
                   <a href={rowsHref(project.id, table.name, equalTo(table.key, row.key))}>{title}</a>
                 )}
-                {table && row.text && t(': ') + columnTitle(schema, table, row.text)}
+                {table && row.text && t(': ') + columnTitle(table, row.text)}
               </span>
               {row.change !== 'inserted' && (
                 <RestoreButton tableName={row.table} namedAt={later} rowKey={row.key} version={from} />
@@ -141,7 +141,6 @@ function Properties({
   row: Pick<RowDifference, 'change' | 'old' | 'new'>;
   authors?: RowDifference['by'];
 }) {
-  const { schema } = useProject();
   const columns = Object.keys({ ...row.old, ...row.new });
   const show = (column: string, cells: RowDifference['old']) => (
     <StoredValue table={table} column={column} cells={cells} limit={10_000} />
@@ -161,8 +160,8 @@ function Properties({
           {columns.map((column) => (
             <tr key={column}>
               <td title={column}>
-                {table ? columnTitle(schema, table, column) : column}{' '}
-                <small className="soft">{table && unitOf(columnField(schema, table, column))}</small>
+                {table ? columnTitle(table, column) : column}{' '}
+                <small className="soft">{table && unitOf(columnField(table, column))}</small>
               </td>
               <td>{row.change !== 'inserted' && <del>{show(column, row.old)}</del>}</td>
               <td>{row.change !== 'deleted' && <ins>{show(column, row.new)}</ins>}</td>

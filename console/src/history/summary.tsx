@@ -92,13 +92,12 @@ function linesOf(schema: Schema, { groups, version }: CommitInfo): Line[] {
 }
 
 function SummaryLine({ table, count, properties, first }: Line) {
-  const { schema } = useProject();
   const { change, key } = first;
   const subject =
     table && count === 1 ? (
       <RowTitle table={table} rowKey={key} cells={wholeRow(first)} />
     ) : (
-      t('{n} × {item}', { n: count, item: table ? itemTitle(schema, table) : first.table })
+      t('{n} × {item}', { n: count, item: table ? itemTitle(table) : first.table })
     );
   if (change !== 'updated')
     return (
@@ -109,7 +108,7 @@ function SummaryLine({ table, count, properties, first }: Line) {
     );
   const column = properties[0]!;
   const hasValues = count === 1 && properties.length === 1 && column in first.new && column !== table?.order;
-  const unit = table && unitOf(columnField(schema, table, column));
+  const unit = table && unitOf(columnField(table, column));
   const show = (cells: RowChange['old']) => (
     <StoredValue table={table} column={column} cells={cells} limit={MAX_VALUE_LENGTH} />
   );
@@ -117,7 +116,7 @@ function SummaryLine({ table, count, properties, first }: Line) {
     <span>
       {subject}
       {t(': ')}
-      {propertyTitles(schema, table, properties)}
+      {propertyTitles(table, properties)}
       {hasValues && (
         <>
           {' '}
@@ -134,12 +133,12 @@ export const wholeRow = (row: Pick<RowChange, 'change' | 'old' | 'new'>): Record
   row.change === 'updated' ? undefined : { ...row.old, ...row.new };
 
 /** Several properties of one object are named by the object: "Position" for its x, y and z. */
-function propertyTitles(schema: Schema, table: Table | undefined, columns: string[]): string {
+function propertyTitles(table: Table | undefined, columns: string[]): string {
   const objectOf = (column: string) => column.replace(/\.[^.]*$/, '');
   const hasSibling = (column: string) =>
     columns.some((other) => other !== column && objectOf(other) === objectOf(column));
   const names = new Set(columns.map((column) => (hasSibling(column) ? objectOf(column) : column)));
-  const titles = [...names].map((name) => (table ? columnTitle(schema, table, name) : name));
+  const titles = [...names].map((name) => (table ? columnTitle(table, name) : name));
   return formatList(titles.length > MAX_TITLES ? [...titles.slice(0, MAX_TITLES), '…'] : titles);
 }
 

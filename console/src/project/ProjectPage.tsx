@@ -109,7 +109,7 @@ function Project({ project, error }: { project: ProjectInfo; error: Error | null
                 href={href(`projects/${id}/data`, { table: table.name, at: query.at })}
                 aria-current={section.name === 'data' && table === currentTable(schema, query.table)}
               >
-                {tableTitle(schema, table)}
+                {tableTitle(table)}
               </a>
             ))}
           </nav>

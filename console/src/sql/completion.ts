@@ -26,9 +26,9 @@ function nameOption(label: string, type: string, title: string): Completion {
 
 export function sqlSupport(schema: Schema): Extension {
   const tables = [...schema.tables.values()].flatMap((table) => {
-    const children = table.columns.map((column) => nameOption(column, 'property', columnTitle(schema, table, column)));
+    const children = table.columns.map((column) => nameOption(column, 'property', columnTitle(table, column)));
     return [table.name, `${table.name}_full`].map((name) => ({
-      self: nameOption(name, 'type', tableTitle(schema, table)),
+      self: nameOption(name, 'type', tableTitle(table)),
       children,
     }));
   });
