@@ -42,7 +42,7 @@ def picture(page: Page) -> bytes:
 
 
 def begin_drag(page: Page) -> None:
-    """Press the centre of the gizmo, and move it to the right."""
+    """Press the centre of the gizmo, and move it to the right. The origin of the object must be its centre."""
     button(page, "Zoom to the selection").click()
     page.evaluate("new Promise(requestAnimationFrame)")
     box = page.locator("canvas").bounding_box()

@@ -43,12 +43,12 @@ export function addSample(store: Store) {
       t.insert('object', { id, name: texts.sample[id], ...values });
     const inHouse = { parent: 'house', shape: 'box' } as const;
     add('ground', { shape: 'cylinder', color: '#b5c49a', position: xyz(0, -0.1, 0), scale: xyz(10, 0.2, 10) });
-    add('house', { position: xyz(2.4, 1.4, -1) });
-    add('walls', { ...inHouse, color: '#f0e9dc', position: xyz(0, -0.5, 0), scale: xyz(2.83, 1.8, 3) });
+    add('house', { position: xyz(2.4, 1.6, -1) });
+    add('walls', { ...inHouse, color: '#f0e9dc', position: xyz(0, -0.7, 0), scale: xyz(2.83, 1.8, 3) });
     add('roof', {
       ...inHouse,
       color: '#cf5b43',
-      position: xyz(0, 0.4, 0),
+      position: xyz(0, 0.2, 0),
       rotation: xyz(0, 0, 45),
       scale: xyz(2, 2, 2.9),
     });
