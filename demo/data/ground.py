@@ -30,15 +30,15 @@ WATER = -4.8
 BOTTOM = -10.0
 #: Pixels of the texture per metre.
 TEXELS = 5
-MEADOW = (166, 184, 132)
-SHALLOWS = (150, 192, 196)
-DEPTHS = (98, 158, 182)
+MEADOW = (138, 166, 110)
+SHALLOWS = (122, 172, 180)
+DEPTHS = (80, 140, 168)
 #: Gravel, the access road and the apron of the building: colour, west, south, east, north, radius of the corners.
 YARD = (
-    ("#cbc0aa", (-33, -35, 31, 24), 4),
-    ("#a3a3a0", (22, -56, 28.5, -12), 2),
-    ("#a3a3a0", (-24, -18, 28.5, -12), 2),
-    ("#d8d5cd", (-18, -12, 18, 12), 0),
+    ("#b9b09c", (-33, -35, 31, 24), 4),
+    ("#8a8c8e", (22, -56, 28.5, -12), 2),
+    ("#8a8c8e", (-24, -18, 28.5, -12), 2),
+    ("#c6c4be", (-18, -12, 18, 12), 0),
 )
 
 
@@ -65,7 +65,7 @@ class Ground:
         """The colours of the scan, paler as on a model, with contour lines, the river and the yard of the site."""
         size = (EAST - WEST) * TEXELS, (NORTH - SOUTH) * TEXELS
         heights = _resized(self._heights[..., None], size, Image.Resampling.BICUBIC)
-        colors = _mixed(_resized(self._colors, size) * 1.35, MEADOW, 0.45)
+        colors = _mixed(_resized(self._colors, size) * 1.15, MEADOW, 0.45)
         slope = np.hypot(*np.gradient(heights[..., 0]))[..., None].clip(1e-6)
         colors *= 1 - 0.1 * (1.2 - abs(heights % 1 - 0.5) / slope).clip(0, 1)
         water = _mixed(np.array(SHALLOWS), DEPTHS, ((WATER - heights) / 0.8).clip(0, 1))

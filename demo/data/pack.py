@@ -38,7 +38,7 @@ def main(folder: Path) -> None:
 
 
 def riverside(ground: Ground) -> DemoProject:
-    site = row("site", 1, "Riverside offices", "河畔办公楼", location=LOCATION, sun={"azimuth": 135, "elevation": 42})
+    site = row("site", 1, "Riverside offices", "河畔办公楼", location=LOCATION, sun={"azimuth": 148, "elevation": 36})
     commits = [DemoCommit([site, *layers(ground)]), DemoCommit([*storeys(range(STOREYS))])]
     statuses: dict[str, str] = {}
     for day, progress in PROGRESS.items():
@@ -142,7 +142,7 @@ def storyboard() -> Iterator[Change]:
     )
     upper = [f"storey/{building.storey_id(level)}" for level in range(2, STOREYS + 2)]
     shots: list[tuple[str, str, str, dict[str, float], dict[str, float], dict[str, Any]]] = [
-        ("overview", "The site", "工地全貌", xyz(-44, -108, 62), xyz(14, 6, 7), {}),
+        ("overview", "The site", "工地全貌", xyz(-40, -112, 58), xyz(9, 6, 9), {}),
         ("river", "From the river", "从河上看", xyz(118, 104, 46), xyz(6, 4, 8), {}),
         ("section", "Inside the frame", "框架内部", xyz(44, -46, 30), xyz(2, -2, 9), {"clip": "section"}),
         ("storey", "Storey 2", "2 层", xyz(16, -34, 30), xyz(0, 0, 4), {"hidden": msgspec.json.encode(upper).decode()}),

@@ -1,4 +1,4 @@
-"""The site editor shows meshes, point clouds, tilesets and panoramas, also to a colleague, and explains broken files."""
+"""The site editor shows meshes, point clouds, tilesets and panoramas to all users, and explains broken files."""
 
 from __future__ import annotations
 

@@ -224,7 +224,7 @@ def test_the_plan_follows_edits_and_has_its_own_camera(site: Site, ada: SiteWind
     ada.page.mouse.down()
     ada.page.mouse.move(x - 76, y)
     drop(ada)
-    assert columns(site, "element/S6-column-D6", "rotation") == [0, 0, pytest.approx(-45, abs=1)]
+    assert columns(site, "element/S6-column-D6", "rotation") == [None, None, pytest.approx(-45, abs=1)]
     ada.page.keyboard.press("1")
 
     ada.page.mouse.move(*on_page(ada, (0, -30, 0), viewport=1))

@@ -103,7 +103,7 @@ export function Toolbar({ stage, editor, hasPlan, setHasPlan }: Props): ReactEle
       {Object.entries(groups)
         .filter(([, actions]) => actions.length > 1)
         .map(([name, actions]) => (
-          <div key={name} className={`card view-${name}-group`}>
+          <div key={name} className="card">
             {actions.map(({ label, icon, keys, pressed, onClick }) => (
               <IconButton key={label} label={t(label)} {...{ icon, keys, pressed, onClick }} />
             ))}

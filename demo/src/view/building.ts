@@ -26,7 +26,7 @@ import { matrixOf } from './transforms';
 type Finish = 'solid' | 'glass' | 'ghost';
 
 export const STATUS_COLORS = { planned: '#8fb8e8', started: '#f5b544', built: '#62bd94', defect: '#f0475a' };
-const MATERIAL_COLORS = { slab: '#ecebe6', column: '#dedcd5', core: '#b4b3b0', wall: '#c9a184', window: '#5fa3c9' };
+const MATERIAL_COLORS = { slab: '#ecebe6', column: '#ecebe6', core: '#b4b3b0', wall: '#d9ab88', window: '#5fa3c9' };
 const GHOST_COLORS = { dark: '#8cc2ff', light: '#3d7fd1' };
 export const SELECTED_COLOR = '#19d3c0';
 export const UNIT_BOX = new Box3().setFromCenterAndSize(new Vector3(), new Vector3(1, 1, 1));
@@ -62,7 +62,7 @@ export function showBuilding(stage: Stage, { store, selection }: Editor): Unsubs
       clipping.extension,
       edges(
         'solid',
-        'gl_FragColor.rgb = gl_FrontFacing ? gl_FragColor.rgb * (1.0 - 0.4 * edge) : vec3(0.5, 0.06, 0.04);',
+        'gl_FragColor.rgb = gl_FrontFacing ? gl_FragColor.rgb * (1.0 - 0.3 * edge) : vec3(0.5, 0.06, 0.04);',
       ),
     ),
     glass: extend(

@@ -13,6 +13,8 @@ import { DRAG_DISTANCE, type Viewport } from './viewport';
 type Mode = ReturnType<Stage['gizmoMode']['get']>;
 type Row = Placed & { path: string; locked?: boolean; interaction?: { draggable: boolean } };
 
+const ROTATION_STEP = MathUtils.degToRad(0.5);
+
 /** The selected rows that the user may change in this way. */
 export function movableRows({ store, selection, editing }: Editor, mode: Mode): Row[] {
   return selection.get().flatMap((path) => {
@@ -34,11 +36,12 @@ export const showGizmo = (stage: Stage, editor: Editor): Unsubscribe =>
 
 function addGizmo(stage: Stage, editor: Editor, viewport: Viewport): Unsubscribe {
   const { element, camera } = viewport;
+  const isPlan = 'isOrthographicCamera' in camera;
   const pivot = new Object3D();
   // Without an element: it would capture every press, also those on labels.
   const gizmo = new TransformControls(camera);
   gizmo.setColors('#f2545b', '#58c46b', '#3d8bfd', '#ffd23f');
-  Object.assign(gizmo, { rotationSnap: MathUtils.degToRad(0.5), scaleSnap: 0.01, showE: false, showXYZE: false });
+  Object.assign(gizmo, { rotationSnap: ROTATION_STEP, scaleSnap: 0.01, showE: false, showXYZE: false });
   viewport.helpers.add(pivot, gizmo.getHelper());
   let rows: Row[] = [];
   let gesture: { from: Vector2; start: Object3D; drag?: Drag } | undefined;
@@ -50,7 +53,6 @@ function addGizmo(stage: Stage, editor: Editor, viewport: Viewport): Unsubscribe
     const before = [gizmo.object, gizmo.mode, ...pivot.position].join();
     if (rows.length === 0) gizmo.detach();
     else {
-      const isPlan = 'isOrthographicCamera' in camera;
       const isFlat = isPlan && mode === 'rotate';
       Object.assign(gizmo, { mode, showX: !isFlat, showY: !isFlat, showZ: !isPlan || isFlat });
       gizmo.size = (isPlan ? 640 : 22_000 / camera.fov) / viewport.size.y;
@@ -80,7 +82,13 @@ function addGizmo(stage: Stage, editor: Editor, viewport: Viewport): Unsubscribe
     if (!gesture) return event.buttons === 0 ? gizmo.pointerHover(pointer(event, -1)) : undefined;
     if (!gesture.drag && gesture.from.distanceTo(event) <= DRAG_DISTANCE) return;
     gizmo.pointerMove(pointer(event, -1));
-    const { start } = gesture;
+    const { start, from } = gesture;
+    if (isPlan && gizmo.mode === 'rotate') {
+      // The gizmo turns by the distance to the camera, which means nothing in a plan.
+      const center = viewport.project(start.position)!.add(element.getBoundingClientRect());
+      const angle = from.clone().sub(center).angle() - new Vector2().subVectors(event, center).angle();
+      pivot.rotation.set(0, 0, Math.round(angle / ROTATION_STEP) * ROTATION_STEP);
+    }
     const remaining = rows.filter(({ path }) => placedAt(editor.store, path));
     if (remaining.length === 0) return end('cancel');
     gesture.drag ??= editor.editing.startDrag();

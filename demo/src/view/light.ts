@@ -11,8 +11,8 @@ const SHADOW_PIXELS = 2048;
 const SHADOW_RANGE = new Box3().expandByPoint(new Vector3()).expandByScalar(800);
 /** The dark theme is a late afternoon, with a warmer sun and bluer shade. */
 const LIGHTS = {
-  light: { sun: '#fff3e0', sky: '#dce9ff', ground: '#b5ab9a', ambient: 1.9 },
-  dark: { sun: '#ffe9cb', sky: '#c0d2f5', ground: '#8a8484', ambient: 1.55 },
+  light: { sun: '#fff3e0', sky: '#dce9ff', ground: '#d6ccbb', ambient: 1.7 },
+  dark: { sun: '#ffefd8', sky: '#c0d2f5', ground: '#b3a89e', ambient: 1.35 },
 };
 
 export function showLight(stage: Stage, { store }: Editor): Unsubscribe {

@@ -39,6 +39,7 @@ export function rounded({ x, y, z }: Vector, digits: number): Vector {
 
 /** The row at a path if it has a position. The path may come from another user, and be anything. */
 export function placedAt(store: Store, path: string): Placed | undefined {
+  if (!path.includes('/')) return undefined;
   try {
     const row = store.get(path) as Partial<Placed> | undefined;
     return row?.position && (row as Placed);

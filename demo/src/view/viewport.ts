@@ -71,8 +71,8 @@ export class Viewport {
     projection: Projection,
   ) {
     const { renderer } = this;
-    renderer.autoClear = false;
     renderer.toneMapping = NeutralToneMapping;
+    renderer.toneMappingExposure = 1.25;
     Object.assign(renderer.shadowMap, { enabled: true, autoUpdate: false, needsUpdate: true });
     this.overlay.className = 'overlay';
     element.append(renderer.domElement, this.overlay);
@@ -175,8 +175,9 @@ export class Viewport {
   draw(): void {
     this.isStale = false;
     this.frames++;
-    this.renderer.clear();
+    this.renderer.autoClear = true;
     this.renderer.render(this.stage.scene, this.camera);
+    this.renderer.autoClear = false;
     this.renderer.render(this.helpers, this.camera);
     for (const listener of this.onDraw) listener();
   }

@@ -17,9 +17,8 @@ export class CopcPlugin {
   private tiles!: TilesRenderer & { preprocessTileset(tileset: object, url: string): void };
   private readonly hierarchy: Hierarchy.Subtree = { nodes: {}, pages: {} };
   private readonly worker = new Worker(new URL('./copcWorker.ts', import.meta.url), { type: 'module' });
-  private readonly crashed = new Promise<never>((_, reject) => {
-    this.worker.onerror = ({ message }) => reject(new Error(message ?? 'The LAZ decoder could not be loaded.'));
-  });
+  /** Ends all decoding. The renderer's queue is shared by all layers, so a closed one must not keep its places there. */
+  private readonly stopped: Promise<Error>;
 
   static async open(files: LayerFiles): Promise<CopcPlugin> {
     return new CopcPlugin(files, await Copc.create(files.range));
@@ -31,6 +30,10 @@ export class CopcPlugin {
   ) {
     this.bounds = new Box3().setFromArray([...copc.header.min, ...copc.header.max]);
     this.hierarchy.pages['0-0-0-0'] = copc.info.rootHierarchyPage;
+    this.stopped = new Promise((resolve) => {
+      this.worker.onerror = ({ message }) => resolve(new Error(message ?? 'The LAZ decoder could not be loaded.'));
+      files.signal.addEventListener('abort', () => resolve(files.signal.reason));
+    });
   }
 
   init(tiles: TilesRenderer): void {
@@ -97,20 +100,15 @@ export class CopcPlugin {
     };
   }
 
-  private decode(chunk: Chunk): Promise<Decoded> {
+  private async decode(chunk: Chunk): Promise<Decoded> {
     const { port1, port2 } = new MessageChannel();
     this.worker.postMessage(chunk, [port2, chunk.bytes.buffer]);
-    const answer = new Promise<Decoded>((resolve, reject) => {
-      port1.onmessage = ({ data }) => {
-        port1.close();
-        if (data instanceof Error) reject(data);
-        else resolve(data);
-      };
+    const answer = new Promise<Decoded | Error>((resolve) => {
+      port1.onmessage = ({ data }) => resolve(data);
     });
-    // The renderer's queue is shared by all layers, so a closed one must not keep its places there.
-    const closed = new Promise<never>((_, reject) => {
-      this.files.signal.addEventListener('abort', () => reject(this.files.signal.reason));
-    });
-    return Promise.race([answer, this.crashed, closed]);
+    const result = await Promise.race([answer, this.stopped]);
+    port1.close();
+    if (result instanceof Error) throw result;
+    return result;
   }
 }

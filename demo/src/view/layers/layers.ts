@@ -115,7 +115,8 @@ class LayerView implements RowView<Layer> {
     };
     const attempt = async (): Promise<void> => {
       if (isOpen) return;
-      const { url, loading, progress } = assets.status(ref);
+      const { url, loading, progress, error } = assets.status(ref);
+      if (!url && error) return report({ state: 'failed', error: new Error(error.message) });
       report(url || loading ? { state: 'opening', progress: 0 } : { state: 'missing', progress });
       if (!url) return;
       isOpen = true;

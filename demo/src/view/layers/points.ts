@@ -36,8 +36,8 @@ const vertexShader = `
     vColor = ramp(world.z);
     #ifdef USE_COLOR
       // Scans have their own shade, which the light would double. Lifting it costs saturation, which is put back.
-      vec3 lifted = pow(color.rgb, vec3(0.75));
-      if (!isByHeight) vColor = max(mix(vec3(dot(lifted, vec3(0.33))), lifted, 2.2), 0.0);
+      vec3 lifted = pow(color.rgb, vec3(0.82));
+      if (!isByHeight) vColor = max(mix(vec3(dot(lifted, vec3(0.33))), lifted, 1.7), 0.0);
     #endif
     #if NUM_DIR_LIGHT_SHADOWS > 0
       vec3 inMap = (directionalShadowMatrix[0] * world).xyz;

@@ -24,7 +24,10 @@ export const openTiles: Opener = async (stage, files, report) => {
   const style = new PointStyle(stage);
   let layer: Layer | undefined;
   tiles.manager.setURLModifier(files.resolve).addHandler(/\.(gltf|glb)$/, gltfLoader(tiles.manager));
-  tiles.registerPlugin({ fetchData: (url: string, options: RequestInit) => files.fetch(url, options) });
+  tiles.registerPlugin({
+    fetchData: (url: string, options: RequestInit) => files.fetch(url, options),
+    processTileModel: (scene: Object3D) => prepareMeshes(stage, scene),
+  });
   // Tiles outside the view still cast shadows into it, and each viewport sees other ones.
   tiles.autoDisableRendererCulling = false;
   const bounds = await openRoot(tiles, files).catch((error) => {
@@ -33,12 +36,11 @@ export const openTiles: Opener = async (stage, files, report) => {
   });
 
   let failure: unknown;
-  const prepare = (scene: Object3D): void => {
+  // Later than `processTileModel`, so that a tile does not own the shared materials, and dispose of them.
+  tiles.addEventListener('load-model', ({ scene }) => {
     for (const points of scene.getObjectsByProperty('isPoints', true)) style.apply(points as Points);
-    prepareMeshes(stage, scene);
     setOpacity(scene, layer?.opacity ?? 1);
-  };
-  tiles.addEventListener('load-model', ({ scene }) => prepare(scene));
+  });
   tiles.addEventListener('needs-update', stage.requestFrame);
   let changedAt: number | undefined;
   tiles.addEventListener('tile-visibility-change', () => {
