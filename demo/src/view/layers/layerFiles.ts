@@ -5,7 +5,7 @@
 import { type Assets, parseAssetRef } from 'sharelite/assets';
 import { t } from '../../language';
 
-const FOLDER = 'https://asset.invalid/';
+const FOLDER = 'https://asset.invalid/files/';
 
 export class LayerFiles {
   /** The placeholder for the main file. */
@@ -61,7 +61,7 @@ export class LayerFiles {
   }
 }
 
-const pathOf = (url: string): string => decodeURIComponent(new URL(url).pathname.slice(1));
+const pathOf = (url: string): string => decodeURIComponent(new URL(url).pathname.replace('/files/', ''));
 
 export const missing = (url: string): Error =>
   new Error(t('The file {name} is missing. Add the whole folder.', { name: pathOf(url).split('/').pop()! }));
