@@ -44,8 +44,7 @@ export function createView(
   function showSelection() {
     const object = selected();
     root.updateMatrixWorld();
-    outline.visible = object !== undefined;
-    if (object) outline.box.setFromObject(object);
+    outline.visible = object !== undefined && !outline.box.setFromObject(object).isEmpty();
     if (object && selection.mode) gizmo.attach(object).setMode(selection.mode);
     else gizmo.detach();
     draw();
