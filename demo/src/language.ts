@@ -1,16 +1,18 @@
 /** The language of the page. The English text is the key of its translation. */
+import { address, addressWith } from './address';
 import { Cell } from './cell';
 import { CHINESE } from './chinese';
 import { readStored, writeStored } from './storage';
 
 const STORAGE_KEY = 'sharelite language';
 
-const asked = new URLSearchParams(location.search).get('lang') ?? readStored(STORAGE_KEY) ?? navigator.language;
+const asked = address.get('lang') ?? readStored(STORAGE_KEY) ?? navigator.language;
 export const language = new Cell<'en' | 'zh'>(asked.startsWith('zh') ? 'zh' : 'en');
 document.documentElement.lang = language.get();
 language.watch((chosen) => {
   document.documentElement.lang = chosen;
   writeStored(STORAGE_KEY, chosen);
+  history.replaceState(null, '', addressWith({ lang: null }));
 });
 
 /** Translates a text and fills in its `{placeholders}`. */

@@ -39,10 +39,14 @@ const PAGE_SIZE = 100;
 /** The type of a dragged layer's path. */
 const LAYER = 'application/x-layer';
 
-/** `shown`: the property that the eye toggles. `detail`: the column that chooses the icon. */
+const STOREY_STATUS = `(SELECT CASE
+  WHEN sum(status = 'defect') THEN 'defect' WHEN sum(status = 'built') = count(*) THEN 'built'
+  WHEN sum(status <> 'planned') THEN 'started' ELSE 'planned' END FROM element WHERE element.storey = storey.id)`;
+
+/** `shown`: the property that the eye toggles. `detail`: the SQL that chooses the icon. */
 const TABLES: Record<string, { icon: LucideIcon; shown?: string; order?: string; detail?: string }> = {
   layer: { icon: Box, shown: 'visible', order: '"order"', detail: 'kind' },
-  storey: { icon: Layers2, shown: 'visible', order: '"order" DESC' },
+  storey: { icon: Layers2, shown: 'visible', order: '"order" DESC', detail: STOREY_STATUS },
   element: { icon: Box, detail: "coalesce(status, 'planned')" },
   annotation: { icon: MapPin, shown: 'visibility.visible' },
   clip: { icon: Scissors, shown: 'enabled' },
@@ -139,12 +143,9 @@ function Storey({ row }: { row: Row }): ReactElement {
     };
     return selection.watch(reveal);
   }, [store, selection, row.id]);
-  const status = ['defect', 'started', 'planned'].find((each) => elements.some(({ detail }) => detail === each));
-  const isPartlyBuilt = status === 'planned' && elements.some(({ detail }) => detail === 'built');
-  const detail = isPartlyBuilt ? 'started' : (status ?? 'built');
   return (
     <>
-      <RowItem table="storey" row={{ ...row, detail }} isOpen={isOpen} setOpen={setOpen} />
+      <RowItem table="storey" row={row} isOpen={isOpen} setOpen={setOpen} />
       {isOpen && elements.map((element) => <RowItem key={element.id} table="element" row={element} level={3} />)}
       {isOpen && more}
     </>
@@ -255,7 +256,7 @@ function Item({ level, label, path, icon, isOpen, setOpen, onActivate, children,
       ref={element}
       role="treeitem"
       tabIndex={-1}
-      aria-label={label}
+      aria-label={path && label}
       aria-level={level}
       aria-selected={isSelected}
       aria-expanded={isOpen}

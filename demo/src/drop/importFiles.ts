@@ -108,7 +108,7 @@ function positionOf({ store, stage }: App, { kind, bounds }: Source): Vector {
   }
   const base = bounds.getCenter(new Vector3()).setZ(bounds.min.z).round();
   const offsets = store.get('layer')!.flatMap((layer) => (layer.kind === 'points' ? [layer.position] : []));
-  return (
-    [new Vector3(), ...offsets].find((offset) => base.clone().add(offset).length() < MAX_DISTANCE) ?? base.negate()
-  );
+  const distance = (offset: Vector): number => base.clone().add(offset).length();
+  const [nearest] = [new Vector3(), ...offsets].sort((a, b) => distance(a) - distance(b));
+  return distance(nearest!) < MAX_DISTANCE ? nearest! : base.negate();
 }

@@ -20,9 +20,9 @@ export interface Period {
   note: string | undefined;
 }
 
-const PAUSE_MS = 5 * 60_000;
+const PAUSE_MS = 60_000;
 
-/** Newest first. A named version ends a period, and a restore or a merge is one of its own. */
+/** Newest first. A named version ends a period. The first commit, a restore or a merge is one of its own. */
 export async function readTimeline(editor: Editor, limit: number): Promise<{ periods: Period[]; hasMore: boolean }> {
   const history = historyOf(editor);
   const [{ items, next }, named] = await Promise.all([history.commits({ limit }), history.namedVersions()]);
@@ -33,7 +33,8 @@ export async function readTimeline(editor: Editor, limit: number): Promise<{ per
     const note = restored === undefined ? merged : t('Restored version {version}', { version: restored });
     const by = byName ?? user;
     const last = periods.at(-1);
-    if (last?.by === by && last.at - at < PAUSE_MS && !(name || note || last.note)) last.before = version - 1;
+    if (last?.by === by && last.at - at < PAUSE_MS && !(name || note || last.note || version === 1))
+      last.before = version - 1;
     else periods.push({ before: version - 1, version, at, by, name, note });
   }
   return { periods, hasMore: next !== undefined };

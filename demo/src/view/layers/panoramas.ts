@@ -11,7 +11,6 @@ export function showPanoramas(stage: Stage, { store }: Editor): Unsubscribe {
   return stage.eachViewport((viewport) =>
     bindRows(store, 'layer', (path) => {
       const marker = Object.assign(document.createElement('button'), { className: 'panorama-marker' });
-      marker.textContent = '360°';
       marker.onclick = () => stage.panorama.set(path);
       viewport.overlay.append(marker);
       let layer: Layer;
