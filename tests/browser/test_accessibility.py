@@ -1,101 +1,98 @@
-"""Accessibility of the scene editor: axe in each panel, and operation with the keyboard alone."""
+"""Accessibility of the site editor: axe on each page, operation with the keyboard alone, and on a phone."""
 
 from __future__ import annotations
 
 import pytest
-from playwright.sync_api import Page, expect
-from tests.support.scene_editor import Scene
+from playwright.sync_api import Locator, Page, expect
 
 from tests.browser.conftest import TIMEOUT, Open
 from tests.support.accessibility import serious_violations
-from tests.support.server_process import RunningServer
+from tests.support.demo_server import DemoServer
+from tests.support.site_application import (
+    CRACK,
+    button,
+    choose_in_menu,
+    light_site,
+    size_slider,
+    tree_item,
+    wait_for_size,
+)
+from tests.support.site_editor import SiteWindow
 
-#: Maximum number of Tab presses from anywhere to anywhere: twice the number of focusable elements.
-MAX_TABS = 600
+expect.set_options(timeout=TIMEOUT)
+#: Twice the number of focusable elements.
+MAX_TABS = 300
 
 
-@pytest.mark.parametrize(("theme", "language"), [("dark", "zh"), ("light", "en")])
-def test_no_panel_has_serious_accessibility_violations(
-    theme: str, language: str, demo: RunningServer, open_window: Open
+@pytest.mark.parametrize(
+    ("language", "names"),
+    [("zh", ("报表", "切换身份…", "版本")), ("en", ("Report", "View as…", "Versions"))],
+    ids=["dark Chinese", "light English"],
+)
+def test_no_page_has_serious_accessibility_violations(
+    language: str, names: tuple[str, ...], demo: DemoServer, open_window: Open
 ) -> None:
-    expect.set_options(timeout=TIMEOUT)
-    scene = Scene(open_window(f"{demo.url}/demo/?user=Ada&lang={language}"))
-    page = scene.page
-    if scene.find("theme").get_attribute("data-theme") != theme:
-        scene.find("theme").click()
-    found = serious_violations(page, "nothing selected")
-    for thing in ("scene", f"layer:{scene.find('layers').locator('li').first.get_attribute('data-layer')}"):
-        scene.find(thing).click()
-        found += serious_violations(page, thing)
-    for thing in ("route:silk", f"city:{scene.city(0)}"):
-        scene.select(thing)
-        found += serious_violations(page, thing)
-    while (closed := page.locator(".section-head[aria-expanded=false]")).count():
-        closed.first.click()
-    found += serious_violations(page, "all 110 properties")
-    scene.find("edit").click()
-    scene.slide("icon.size", 18 if scene.drawn(scene.city(0))["size"] == 17 else 17)
-    found += serious_violations(page, "an edit session")
-    with page.expect_popup() as opened:
-        scene.find("own-window").click()
-    expect(opened.value.get_by_test_id("form")).to_be_visible()
-    found += serious_violations(opened.value, "a panel in its own window")
-    opened.value.close()
-    scene.find("share").click()
-    expect(scene.find("copy")).to_be_enabled()
-    found += serious_violations(page, "the link to share")
-    page.keyboard.press("Escape")
-    scene.find("save").click()  # Without changes, the demo has no past version.
-    scene.wait_until_saved()
-    scene.find("show-versions").click()
-    scene.find("versions").locator(".timeline button").last.click()
-    expect(scene.find("past")).to_be_visible()
-    expect(scene.find("changes").locator("li").first).to_be_visible()
-    found += serious_violations(page, "a past version")
-    scene.find("present").click()
-    scene.find("close-versions").click()
-    for thing, keys in (("find", "Control+k"), ("keys", "?")):
-        page.keyboard.press(keys)
-        expect(scene.find(thing)).to_be_visible()
-        found += serious_violations(page, thing)
+    *dialogs, versions = names
+    page = open_window(f"{demo.url}/demo/?lang={language}")
+    expect(page.get_by_role("link").first).to_be_visible()
+    if language == "en":
+        button(page, "Light theme").click()
+    found = serious_violations(page, "the list")
+    site = light_site(demo)
+    site.sql("UPDATE layer SET visible = 1 WHERE kind = 'panorama'")
+    demo.request("POST", f"{site.path}/versions", {"name": "Review"})
+    site.sql("UPDATE element SET status = 'built' WHERE kind = 'slab'")
+    page.goto(f"{site.url}&lang={language}")
+    SiteWindow(page)
+    found += serious_violations(page, "nothing selected")
+    for name in dialogs:
+        button(page, name).click()
+        found += serious_violations(page, name)
         page.keyboard.press("Escape")
-    scene.find("search").fill("no such place")
-    expect(scene.find("cities").locator(".empty")).to_be_visible()
-    found += serious_violations(page, "nothing found")
+    tree_item(page, "site").click()
+    button(page, versions).click()
+    page.locator(".timeline > li > button").nth(1).click()
+    expect(page.get_by_test_id("past")).to_be_visible()
+    expect(page.get_by_test_id("changes").locator("li").first).to_be_visible()
+    found += serious_violations(page, "a past version")
     assert found == []
 
 
-def tab_to(page: Page, test_id: str) -> None:
+def tab_to(page: Page, target: Locator) -> None:
+    element = target.element_handle()
     for _ in range(MAX_TABS):
         page.keyboard.press("Tab")
-        if page.evaluate("() => document.activeElement?.dataset?.testid") == test_id:
+        if element.evaluate("(element) => element === document.activeElement"):
             return
-    raise AssertionError(f"Tab does not lead to {test_id}")
+    raise AssertionError(f"Tab does not lead to {target}")
 
 
-def test_search_edit_save_and_undo_work_with_the_keyboard(demo: RunningServer, open_window: Open) -> None:
-    expect.set_options(timeout=TIMEOUT)
-    scene = Scene(open_window(f"{demo.url}/demo/?user=Ada&lang=en"))
-    page = scene.page
-    tab_to(page, "search")
-    page.keyboard.type("Osaka")
-    expect(scene.find("cities").locator("button").first).to_contain_text("Osaka")
-    city = scene.city(0)
-    tab_to(page, f"city:{city}")
-    page.keyboard.press("Enter")
-    expect(scene.find("panel")).to_have_attribute("data-row", f"annotation/{city}")
-    size = scene.drawn(city)["size"]
-    version = scene.version
-    tab_to(page, "edit")
-    page.keyboard.press("Enter")
-    tab_to(page, "slider:icon.size")
+def test_search_edit_save_and_undo_work_with_the_keyboard(demo: DemoServer, open_window: Open) -> None:
+    page = SiteWindow(open_window(light_site(demo).url)).page
+    tab_to(page, page.get_by_role("searchbox", name="Search", exact=True))
+    page.keyboard.type("crack")
+    expect(page.get_by_role("treeitem")).to_have_count(3)
+    tab_to(page, tree_item(page, "site"))
+    for key in ("ArrowDown", "ArrowDown", "Space"):
+        page.keyboard.press(key)
+    tab_to(page, size_slider(page))
     page.keyboard.press("ArrowRight")
-    scene.wait("([id, size]) => window.__scene.drawn(id).size > size", city, size)
-    assert scene.version == version
-    tab_to(page, "save")
+    wait_for_size(page, 21)
+    tab_to(page, button(page, "OK"))
     page.keyboard.press("Enter")
-    scene.wait_for_version(version + 1)
-    scene.wait_until_saved()
     page.keyboard.press("Control+z")
-    scene.shows(city, "size", size)
-    scene.wait_until_saved()
+    wait_for_size(page, 20)
+
+
+def test_a_phone_has_the_tree_and_the_panel_in_sheets(demo: DemoServer, open_window: Open) -> None:
+    page = open_window(light_site(demo).url)
+    page.set_viewport_size({"width": 360, "height": 720})
+    button(page, "Scene").click()
+    tree_item(page, CRACK).click()
+    button(page, "Properties").click()
+    size_slider(page).fill("31")
+    wait_for_size(page, 31)
+    for part in (button(page, "OK"), button(page, "More"), page.get_by_test_id("viewport")):
+        expect(part).to_be_in_viewport(ratio=1)
+    choose_in_menu(page, "中文")
+    expect(page.get_by_role("heading", level=1)).to_have_text("河畔办公楼")

@@ -61,7 +61,11 @@ def test_redirects_and_locations_work_behind_a_proxy(below: str) -> None:  # W13
 
 
 def test_console_and_demo_load_nothing_from_other_hosts(below: str, open_window: Open) -> None:  # W15
-    pages = {"": "v1/projects?q=&sort=title&limit=50", "demo/": "v1/workspaces/default/projects?name=World"}
+    pages = {
+        "": "v1/projects?q=&sort=title&limit=50",
+        "demo/": "v1/projects",
+        "demo/?project=name:Site": "v1/workspaces/default/projects?name=Site",
+    }
     for address, asks in pages.items():
         page = open_window(f"{below}healthz")
         requests = record_requests(page)

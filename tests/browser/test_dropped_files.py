@@ -1,76 +1,142 @@
-"""Files dropped on the demo: GeoJSON is added to the scene, a SQLite file becomes a new project."""
+"""Files and folders that are dropped onto a new site become layers, annotations and drawings."""
 
 from __future__ import annotations
 
 import json
+import shutil
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from playwright.sync_api import Page, expect
+import pytest
+from playwright.sync_api import Browser, Page, expect
 
-from tests.browser.conftest import TIMEOUT, Open
-from tests.browser.test_console_import import DROP
-from tests.support.foreign_databases import SAMPLE, database_bytes, rows
-from tests.support.server_process import RunningServer
+from sharelite.cli.demo_projects import DEMO_DATA
+from tests.browser.conftest import TIMEOUT, Open, window_opener
+from tests.support.demo_server import DemoServer
+from tests.support.site_application import Site, button
+from tests.support.site_editor import SiteWindow
+
+expect.set_options(timeout=TIMEOUT)
+#: Degrees for 100 metres on the WGS 84 ellipsoid at a latitude of 45°.
+NORTH = 100 / 111_131.78
+EAST = 100 / 78_846.84
 
 
-def feature(properties: dict[str, Any], kind: str, coordinates: list[Any]) -> dict[str, Any]:
-    return {"type": "Feature", "properties": properties, "geometry": {"type": kind, "coordinates": coordinates}}
+@pytest.fixture(scope="module")
+def ada(chromium: Browser, demo: DemoServer) -> Iterator[SiteWindow]:
+    with window_opener(chromium) as open_one:
+        page = open_one(f"{demo.url}/demo/?user=Ada&engine=sqljs")
+        button(page, "New site").click()
+        page.get_by_label("Name", exact=True).fill("Meadow")
+        page.keyboard.press("Enter")
+        expect(page.get_by_role("heading", name="Drop files or folders here")).to_be_visible()
+        yield SiteWindow(page)
 
 
-GEOJSON = {
-    "type": "FeatureCollection",
-    "features": [
-        feature({"name": "Null Island", "population": 3}, "Point", [0, 0]),
-        feature({}, "MultiPoint", [[1, 1], [2, 2]]),
-        feature({"title": "Way"}, "LineString", [[0, 0], [5, 5]]),
-        feature({"name": "Field"}, "Polygon", [[[0, 0], [4, 0], [4, 4], [0, 0]]]),
-        feature({"name": "Nowhere"}, "Point", [500, 0]),
+@pytest.fixture
+def site(demo: DemoServer, ada: SiteWindow) -> Site:
+    return Site(demo, ada.page.url.partition("project=")[2])
+
+
+def drop(page: Page, *paths: Path) -> None:
+    """As from the file manager, so that folders can be listed."""
+    session = page.context.new_cdp_session(page)
+    data = {"items": [], "files": [str(path) for path in paths], "dragOperationsMask": 1}
+    for kind in ("dragEnter", "dragOver", "drop"):
+        session.send("Input.dispatchDragEvent", {"type": kind, "x": 500, "y": 150, "data": data})
+
+
+def write(path: Path, content: object) -> Path:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(json.dumps(content))
+    return path
+
+
+def feature(name: str, kind: str, coordinates: list[Any]) -> dict[str, Any]:
+    return {"type": "Feature", "properties": {"name": name}, "geometry": {"type": kind, "coordinates": coordinates}}
+
+
+def test_geojson_locates_a_new_site_and_then_follows_its_heading(ada: SiteWindow, site: Site, tmp_path: Path) -> None:
+    drop(ada.page, write(tmp_path / "origin.geojson", feature("Origin", "Point", [10, 45])))
+    expect(ada.find("toast").last).to_contain_text("1 added")
+    ada.wait_until_saved()
+    assert site.sql('SELECT "location.longitude", "location.latitude" FROM site') == [[10, 45]]
+
+    site.sql('UPDATE site SET "location.heading" = 90')
+    ada.wait_for_version(site.get()["version"])
+    features = [
+        feature("Posts", "MultiPoint", [[10, 45 + NORTH], [10 + EAST, 45, 7]]),
+        feature("Plot", "Polygon", [[[10, 45], [10 + EAST, 45], [10, 45 + NORTH], [10, 45]]]),
+        feature("Broken", "LineString", [[10, 45], [500, "north"]]),
+        feature("Elsewhere", "Point", [100, 0]),
+    ]
+    version = ada.version
+    drop(ada.page, write(tmp_path / "survey.geojson", {"type": "FeatureCollection", "features": features}))
+    expect(ada.find("toast").last).to_contain_text("3 added, 2 skipped")
+    ada.wait_until_saved()
+    assert ada.version == version + 1
+    position = ", ".join(f'coalesce("position.{axis}", 0)' for axis in "xyz")
+    posts = site.sql(f"SELECT {position} FROM annotation WHERE name = 'Posts' ORDER BY 1")
+    assert posts == [pytest.approx([-100, 0, 0], abs=0.01), pytest.approx([0, 100, 7], abs=0.01)]
+    assert site.sql('SELECT name, closed, (SELECT count(*) FROM "drawing.points") FROM drawing') == [["Plot", 1, 3]]
+
+
+@pytest.mark.parametrize(
+    ("name", "content", "said"),
+    [
+        ("scan.las", "LASF", "pdal translate scan.las"),
+        ("plan.dwg", "", "plan.dwg cannot be shown"),
+        ("house.gltf", '{"buffers": [{"uri": "house.bin"}]}', "house.gltf needs house.bin"),
+        ("cut.geojson", '{"type": "Feat', "cut.geojson is damaged"),
     ],
-}
+)
+def test_other_files_get_an_explanation(ada: SiteWindow, tmp_path: Path, name: str, content: str, said: str) -> None:
+    (tmp_path / name).write_text(content)
+    with ada.page.expect_file_chooser() as chooser:
+        button(ada.page, "Add files").click()
+    chooser.value.set_files(tmp_path / name)
+    expect(ada.find("toast").last).to_contain_text(said)
 
 
-def drop(page: Page, name: str, content: bytes) -> None:
-    page.evaluate(DROP, [name, list(content)])
+def test_a_mesh_dropped_offline_shows_at_once_and_reaches_a_colleague_later(
+    ada: SiteWindow, site: Site, open_window: Open
+) -> None:
+    button(ada.page, "Go offline").click()
+    drop(ada.page, DEMO_DATA / "offices.glb")
+    path = ada.page.get_by_role("treeitem", name="offices").get_attribute("data-row")
+    is_drawn = "([path]) => window.__site.layer(path)?.vertices > 0"
+    ada.wait(is_drawn, path)
+    expect(ada.find("uploads")).to_contain_text("Uploading offices.glb")
+    button(ada.page, "Go online").click()
+    expect(ada.find("uploads")).to_be_empty()
+    SiteWindow(open_window(f"{site.url}&user=Bob")).wait(is_drawn, path)
 
 
-def commits_after(server: RunningServer, version: int) -> Any:
-    project = server.request("GET", "/v1/projects?name=World")[1]["projects"][0]
-    return server.request("GET", f"/v1/projects/{project['id']}/commits?after={version}")[1]["commits"]
+def test_a_folder_is_sorted_into_layers(ada: SiteWindow, site: Site, tmp_path: Path) -> None:
+    folder = tmp_path / "delivery"
+    write(folder / "city" / "tileset.json", {})
+    write(folder / "city" / "tiles" / "0.glb", {})
+    write(folder / "house.gltf", {"images": [{"uri": "textures/brick%20wall.jpg"}]})
+    write(folder / "textures" / "brick wall.jpg", {})
+    write(folder / "cave" / "metadata.json", {"boundingBox": {"min": [500_000, 0, 0], "max": [500_008, 8, 8]}})
+    for name in ("hierarchy.bin", "octree.bin"):
+        write(folder / "cave" / name, {})
+    for name in ("city.jpg", "riverbank.copc.laz"):
+        shutil.copy(DEMO_DATA / name, folder)
+    site.sql("DELETE FROM layer")
+    drop(ada.page, folder)
+    expect(ada.page.get_by_role("treeitem", name="riverbank")).to_be_visible()
+    ada.wait_until_saved()
+    expect(ada.find("uploads")).to_be_empty()
 
-
-def test_dropped_geojson_is_imported_as_one_commit(demo: RunningServer, open_window: Open) -> None:
-    expect.set_options(timeout=TIMEOUT)
-    page = open_window(f"{demo.url}/demo/?engine=sqljs&user=Ada")
-    status = page.get_by_test_id("status")
-    expect(status).to_have_attribute("data-connection", "online")
-    version = int(status.get_attribute("data-version") or 0)
-    drop(page, "places.geojson", json.dumps(GEOJSON).encode())
-    expect(page.get_by_test_id("toast")).to_contain_text("3 places, 1 route, 1 area; 1 without a location on the globe")
-    expect(status).to_have_attribute("data-version", str(version + 1))
-    (commit,) = commits_after(demo, version)
-    tables = [change[1] for change in commit["changes"]]
-    assert {name: tables.count(name) for name in set(tables)} == {
-        "annotation": 3, "route": 1, "route.points": 2, "area": 1, "area.corners": 3,
-    }  # fmt: skip
-
-
-def test_the_scene_is_downloaded_as_a_plain_database(demo: RunningServer, open_window: Open, tmp_path: Path) -> None:
-    page = open_window(f"{demo.url}/demo/?engine=sqljs&user=Cleo")
-    with page.expect_download() as downloading:
-        page.get_by_test_id("download").click()
-    assert downloading.value.suggested_filename.startswith("World-")
-    downloading.value.save_as(tmp_path / "world.db")
-    assert rows(tmp_path / "world.db", "SELECT count(*) > 20000 FROM annotation") == [(1,)]
-
-
-def test_dropped_files_are_imported_by_their_type(demo: RunningServer, open_window: Open, tmp_path: Path) -> None:
-    expect.set_options(timeout=TIMEOUT)
-    page = open_window(f"{demo.url}/demo/?engine=sqljs&user=Bob")
-    expect(page.get_by_test_id("status")).to_have_attribute("data-connection", "online")
-    drop(page, "harbour.db", database_bytes(tmp_path / "harbour.db", SAMPLE))
-    expect(page.get_by_test_id("toast").last).to_contain_text("Imported harbour as a new project: 6 tables, 15 rows")
-    drop(page, "notes.txt", b"hello")
-    expect(page.get_by_test_id("toast").last).to_contain_text("notes.txt is neither GeoJSON nor a SQLite file")
-    drop(page, "broken.json", b"[1, 2")
-    expect(page.get_by_test_id("toast").last).to_contain_text("JSON")
+    offset = """iif(kind = 'points', coalesce("position.x", 0), 0)"""
+    layers = site.sql(f'SELECT name, kind, file, {offset} FROM layer ORDER BY "order"')
+    file_counts = {each["id"]: each["file_count"] for each in site.get("/assets")["assets"]}
+    assert [(name, kind, file_counts[file[6:].split("/")[0]], x) for name, kind, file, x in layers] == [
+        ("city", "tiles", 2, 0),
+        ("cave", "points", 3, -500_004),
+        ("house", "mesh", 2, 0),
+        ("city", "panorama", 1, 0),
+        ("riverbank", "points", 1, 0),
+    ]

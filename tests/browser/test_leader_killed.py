@@ -7,23 +7,22 @@ from pathlib import Path
 
 import pytest
 
-from sharelite.cli.commands.demo import CONTRACT, PROJECT
+from sharelite.cli.demo_projects import DEMO_DATA, DemoCommit, DemoProject, load_projects
+from sharelite.cli.remote_server import RemoteServer
 from tests.browser.conftest import Open
 from tests.support.cluster_processes import ClusterProcesses, cluster_processes
 from tests.support.cluster_workload import wait_until_converged
-from tests.support.demo_data import demo_operations
-from tests.support.scene_editor import Scene
-from tests.support.server_process import ROOT
+from tests.support.site_application import CRACK, save_size, select, wait_for_size
+from tests.support.site_editor import SiteWindow
 
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[ClusterProcesses]:
-    with cluster_processes(tmp_path, "--contracts", str(ROOT / "contracts")) as made:
-        leader = made.leader()
-        leader.wait_for_path(f"/v1/contracts/{CONTRACT}")
-        project = leader.create(PROJECT, CONTRACT)
-        rows = [[each.op, each.table, list(each.key), dict(each.values)] for each in demo_operations(300)]
-        assert made["a"].request("POST", f"/v1/projects/{project}/mutations", {"changes": rows})[0] == 200
+    site = DemoProject("Site", "Site", "", [DemoCommit([("i", "annotation", ["crack"], {"name": "Crack"})])])
+    with cluster_processes(tmp_path) as made:
+        with RemoteServer(made.leader().url, None) as leader:
+            load_projects(leader, [site], DEMO_DATA)
+        wait_until_converged(made)
         yield made
 
 
@@ -31,20 +30,18 @@ def test_a_window_keeps_editing_while_the_leader_is_killed_and_no_edit_is_lost(
     cluster: ClusterProcesses, open_window: Open
 ) -> None:  # K1, K2
     leader = cluster.leader()
-    here, there = (node for node in cluster.nodes.values() if node is not leader)
-    ada, bob = (Scene(open_window(f"{node.url}/demo/?user={name}")) for node, name in ((here, "Ada"), (there, "Bob")))
-    city = ada.city(5)
+    followers = (node for node in cluster.nodes.values() if node is not leader)
+    ada, bob = (SiteWindow(open_window(f"{node.url}/demo/?project=name:Site")) for node in followers)
     version = ada.version
-    ada.select(f"city:{city}")
-    before = int(ada.drawn(city)["size"])
-    sizes = range(before + 1, before + 21)
-    for step, size in enumerate(sizes):
-        ada.slide("icon.size", size)
-        if step == 8:
+    select(ada.page, CRACK)
+    sizes = range(30, 38)
+    for size in sizes:
+        save_size(ada.page, size)
+        if size == sizes[3]:
             leader.kill()
     ada.wait_until_saved()
-    bob.shows(city, "size", sizes[-1])
+    wait_for_size(bob.page, sizes[-1])
     ada.wait_for_version(version + len(sizes))
-    assert ada.version == version + len(sizes), "each slider release is one commit, even across leaders"
+    assert ada.version == version + len(sizes), "each OK is one commit, even across leaders"
     leader.start()
     wait_until_converged(cluster)
