@@ -46,12 +46,12 @@ COMMENT = re.compile(r"/\*.*?\*/|(?<![:'\"])//[^\n]*", re.DOTALL)
 VISIBLE_TEXT = re.compile(
     r"[\w\"'}/]>(?!,\s+\w+: )\s*([^<>{}()=;]*)<(?=[/\w>])"
     r"|\b(?:title|aria-label|placeholder|alt|label)=(?:\"([^\"]*)\"|{`([^`]*)`})"
-    r"|\b(?:notify|new Error)\(\s*(?:'([^']*)'|`([^`]*)`)"
+    r"|\b(?:notify|report|new Error)\(\s*(?:'([^']*)'|`([^`]*)`)"
 )
 #: Placeholders and names of keys.
 NOT_WORDS = re.compile(r"\$\{[^}]*\}|\((?:Ctrl|Shift|\+|[A-Z])+\)")
-#: Messages of the demo that users never see.
-FOR_DEVELOPERS = ("PanelProvider is missing", "only available in the main window")
+#: A line of the demo's dictionary, with the English text in quotes or as a name.
+TRANSLATION = r"^  (?:'([^']+)'|(\w+)):\s+'"
 
 
 def forbidden_patterns(sources: Sources) -> Iterator[str]:
@@ -108,8 +108,13 @@ def folders_of_tests(sources: Sources) -> Iterator[str]:
 
 
 def demo_texts(sources: Sources) -> Iterator[str]:
-    for path, source in sources.matching(r"demo/src/(.*\.tsx|drop/.*\.ts|scene/people\.ts)"):
+    """Visible texts go through `t`, whose type requires a translation. Each translation is used."""
+    for path, source in sources.matching(r"demo/src/(.*\.tsx|(app|drop|versions)/.*\.ts)"):
         for match in VISIBLE_TEXT.finditer(COMMENT.sub("", source)):
             text = " ".join("".join(match.groups("")).split())
-            if re.search(r"[A-Za-z]{2}", NOT_WORDS.sub("", text)) and text not in FOR_DEVELOPERS:
-                yield f"{path}: {text!r} is not translated; take it from the dictionary"
+            if re.search(r"[A-Za-z]{2}", NOT_WORDS.sub("", text)):
+                yield f"{path}: {text!r} is not translated; pass it to t(), and add it to demo/src/chinese.ts"
+    code = "".join(source for _, source in sources.matching(r"demo/src/(?!chinese\.ts).*\.tsx?"))
+    for place, match in sources.search(r"demo/src/chinese\.ts", TRANSLATION):
+        if f"'{match[1] or match[2]}'" not in code:
+            yield f"{place}: the demo does not use this text; remove it"

@@ -42,6 +42,7 @@ FAULTS: list[tuple[Check, dict[str, str], str]] = [
     (conventions.packed_assignments, {"a.py": "a, b = b, a\na, b = 1, 2"}, "a.py:2"),
     (conventions.type_checking_imports, {"server/a.py": TYPES_ONLY}, "server/a.py:3"),
     (conventions.folders_of_tests, {"tests/other/test_a.py": ""}, "move this"),
+    (conventions.demo_texts, {"demo/src/chinese.ts": "  Save: '保存',"}, "does not use this text"),
     (conventions.demo_texts, {"demo/src/A.tsx": "<p>\n  Save it <b>"}, "'Save it'"),
     (conventions.demo_texts, {"demo/src/A.tsx": "<b aria-label={`Save ${name}`}>"}, "not translated"),
     (spec_rules.rule_numbers, {"server/SPEC.md": "## M: a\n- **M1** a\n- **M3** b"}, "M3 must be M2"),
