@@ -57,6 +57,13 @@ def test_create_table_works_in_a_project_without_a_contract(server: ServerThread
     assert sql.rejected("INSERT INTO person(id) VALUES (2)")[:2] == (422, "invalid")
 
 
+def test_a_table_gets_nothing_from_a_similar_one_in_another_project() -> None:  # Q13
+    columns = "(id TEXT PRIMARY KEY, note TEXT, rank INT)"
+    rename = "ALTER TABLE t RENAME COLUMN secret TO note"
+    contract_after("CREATE TABLE t(id TEXT PRIMARY KEY, secret TEXT)", rename, f"ALTER TABLE t REBUILD {columns}")
+    assert "secret" not in str(contract_after(f"CREATE TABLE t{columns}").document)
+
+
 def test_columns_can_be_added_and_dropped(sql: Sql) -> None:  # Q13
     sql.run(PERSON)
     sql.run("INSERT INTO person(name) VALUES ('Ada')")

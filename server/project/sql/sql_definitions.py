@@ -451,7 +451,7 @@ class _ContractEditor:
                     f"REFERENCES of {omitted.name}: {omitted.reason}; create the referenced table first, with the "
                     "referenced columns as its primary key or UNIQUE",
                 )
-        return part
+        return copy.deepcopy(part)  # callers change it, and other projects share the parsed contract
 
 
 def _constraint_names(sql: str, columns: list[str]) -> list[Document]:
