@@ -81,6 +81,11 @@ def test_a_folder_without_3d_files_is_reported(tmp_path: Path) -> None:
     assert "expected files named *.copc.laz" in error and not (tmp_path / "data").exists()
 
 
+def test_a_point_cloud_is_not_loaded_without_its_points(tmp_path: Path) -> None:
+    with pytest.raises(CommandFailed, match="into a subfolder"):
+        folder_project(folder_with(tmp_path / "scan", "metadata.json", "octree.bin"))
+
+
 def test_a_failed_load_stops_the_server_with_its_reason(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(demo, "DEMO_DATA", tmp_path)
     assert "riverbank.copc.laz" in error_of("demo", tmp_path / "data", "--port", 0, "--no-browser")
