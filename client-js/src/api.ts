@@ -259,10 +259,10 @@ export interface Draft<P = Registered> {
   set<K extends string>(path: PathOf<P, K>, value: InputAt<P, K>): void;
   /** Makes several changes to the draft. If `fn` throws, none of them is kept. */
   transact(fn: (t: Transaction<P>) => void): void;
-  /** Discards the draft's changes at and below a path, lost edits included. Without a path, discards all changes. */
-  revert<K extends string>(path?: PathOf<P, K>): void;
-  /** Resolves the conflicts at and below a path: `theirs` discards the draft's value, `mine` keeps it. */
-  resolve<K extends string>(path: PathOf<P, K>, which: 'mine' | 'theirs'): void;
+  /** Discards the draft's changes at and below paths, lost edits included. Without an argument, discards all changes. */
+  revert<K extends string>(path?: PathOf<P, K> | readonly PathOf<P, K>[]): void;
+  /** Resolves the conflicts at and below paths: `theirs` discards the draft's value, `mine` keeps it. */
+  resolve<K extends string>(path: PathOf<P, K> | readonly PathOf<P, K>[], which: 'mine' | 'theirs'): void;
   /** Opens a nested draft. Saving it adds its changes to this draft; cancelling it discards them. */
   draft<K extends string>(scope?: PathOf<P, K> | readonly PathOf<P, K>[], options?: DraftOptions): Draft<P>;
   /** Calls back when any of the properties above may have changed. */

@@ -18,6 +18,7 @@ import type { WireChange } from '../capture/wire.js';
 import type { DraftId } from '../core/core-types.js';
 import { StoreError, invalid } from '../errors.js';
 import { Callbacks } from '../callbacks.js';
+import { withinAny } from '../paths/within.js';
 import type { SharedRevision } from '../sync/revision.js';
 
 /** A draft in the form in which it is stored on the device and sent to other windows. */
@@ -69,9 +70,9 @@ export interface DraftOwner {
   invalid(draft: LocalDraft, path: string, value: Tree): (ValidationError & { path: string }) | undefined;
   /** Normalizes a path, so that it can be compared with those of changes. */
   normalize(path: string): string;
-  revert(draft: LocalDraft, path: string): void;
+  revert(draft: LocalDraft, paths: readonly string[]): void;
   /** Resolves conflicts in favour of the draft. */
-  keepMine(draft: LocalDraft, path: string): void;
+  keepMine(draft: LocalDraft, paths: readonly string[]): void;
   revision(draft: LocalDraft): number;
   /** A rejected draft was reopened. */
   reopened(id: MutationId): void;
@@ -131,7 +132,7 @@ export class LocalDraft implements Draft {
       this.setValid(() => [this.drafts.normalize(path)]);
     } else {
       // Removes the last valid input: the beginning of a number ("1" of "12") is a different number.
-      this.drafts.revert(this, path);
+      this.drafts.revert(this, [path]);
       this.invalid.set(rejected.path, rejected);
       this.callbacks.emit();
     }
@@ -142,15 +143,16 @@ export class LocalDraft implements Draft {
     this.setValid(this.drafts.edit(this, fn));
   }
 
-  revert(path = ''): void {
+  revert(path: string | readonly string[] = ''): void {
     this.mustBeOpen();
-    this.drafts.revert(this, path);
-    this.setValid(() => [this.drafts.normalize(path)]);
+    const paths = [path].flat();
+    this.drafts.revert(this, paths);
+    this.setValid(() => paths.map((one) => this.drafts.normalize(one)));
   }
 
-  resolve(path: string, which: 'mine' | 'theirs'): void {
+  resolve(path: string | readonly string[], which: 'mine' | 'theirs'): void {
     this.mustBeOpen();
-    if (which === 'mine') this.drafts.keepMine(this, path);
+    if (which === 'mine') this.drafts.keepMine(this, [path].flat());
     else this.revert(path);
   }
 
@@ -206,10 +208,7 @@ export class LocalDraft implements Draft {
   /** Values at and below these places are valid again. */
   private setValid(places: () => readonly string[]): void {
     if (this.invalid.size === 0) return;
-    const paths = places();
-    const gone = [...this.invalid.keys()].filter((known) =>
-      paths.some((path) => path === '' || `${known}/`.startsWith(`${path}/`)),
-    );
+    const gone = [...this.invalid.keys()].filter(withinAny(places()));
     for (const known of gone) this.invalid.delete(known);
     if (gone.length > 0) this.callbacks.emit();
   }

@@ -21,6 +21,7 @@ import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
 import { withPaths } from '../paths/error-paths.js';
 import { changedPaths } from '../paths/build-paths.js';
+import { withinAny } from '../paths/within.js';
 import { Callbacks } from '../callbacks.js';
 import { LocalDraft, type DraftContent, type DraftOwner, type DraftState } from './draft.js';
 import type { LoadedProject } from '../store/loaded.js';
@@ -230,20 +231,20 @@ export class Drafts implements DraftOwner {
     }
   }
 
-  revert(draft: LocalDraft, path: string): void {
+  revert(draft: LocalDraft, paths: readonly string[]): void {
     this.host.writing.mustBeWritable();
     const { core: id } = draft;
-    const at = this.normalize(path);
-    const isReverted = (operation: Operation): boolean =>
-      this.places(operation).every((place) => isWithin(place.path, at));
-    this.host.step(() => this.core.revertDraft(id, this.changesIn(id, at), isReverted));
+    const isWithin = withinAny(paths.map((path) => this.normalize(path)));
+    const isReverted = (operation: Operation): boolean => this.places(operation).every(({ path }) => isWithin(path));
+    this.host.step(() => this.core.revertDraft(id, this.changesIn(id, isWithin), isReverted));
     this.edited.emit(draft);
     this.changed.emit();
   }
 
   /** Resolves conflicts in favour of the draft. */
-  keepMine(draft: LocalDraft, path: string): void {
-    for (const change of this.changesIn(draft.core, this.normalize(path))) this.core.draft(draft.core).keepMine(change);
+  keepMine(draft: LocalDraft, paths: readonly string[]): void {
+    const isWithin = withinAny(paths.map((path) => this.normalize(path)));
+    for (const change of this.changesIn(draft.core, isWithin)) this.core.draft(draft.core).keepMine(change);
     this.edited.emit(draft);
     draft.update();
   }
@@ -282,14 +283,14 @@ export class Drafts implements DraftOwner {
     }));
   }
 
-  /** The draft's changes at and below a path. */
-  private changesIn(id: DraftId, above: string): Change[] {
+  /** The draft's changes at the paths that pass a test. */
+  private changesIn(id: DraftId, isWithin: (path: string) => boolean): Change[] {
     return this.core
       .draft(id)
       .net.intents()
       .flatMap((change): Change[] => {
         const columns = this.places(change)
-          .filter(({ path }) => isWithin(path, above))
+          .filter(({ path }) => isWithin(path))
           .map(({ column }) => column!);
         if (columns.length === 0) return [];
         return change[0] === 'u'
@@ -306,7 +307,8 @@ export class Drafts implements DraftOwner {
   private rejectOutside(scope: readonly string[], paths: readonly string[]): void {
     if (scope.length === 0) return;
     const now = scope.map((path) => this.host.loaded.find(path)?.path ?? path);
-    const outside = paths.find((path) => !now.some((within) => isWithin(path, within)));
+    const isWithin = withinAny(now);
+    const outside = paths.find((path) => !isWithin(path));
     if (outside !== undefined) throw invalid(`${outside} is outside the scope of this draft: ${now.join(', ')}`);
   }
 
@@ -317,8 +319,4 @@ export class Drafts implements DraftOwner {
   private get contract(): Contract {
     return this.host.loaded.contract;
   }
-}
-
-function isWithin(path: string, above: string): boolean {
-  return above === '' || path === above || path.startsWith(`${above}/`);
 }
