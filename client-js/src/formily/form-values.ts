@@ -4,14 +4,15 @@ import { numberOf } from '../bindings/entry.js';
 import { isPlain } from '../contract/canonical.js';
 import { invalid } from '../errors.js';
 import type { FieldNode } from '../forms/fields.js';
-import { newId } from '../lists/move.js';
+import { KEY_GENERATORS } from '../forms/key-generators.js';
 import { textsOf } from './language.js';
 import { itemOf, keysOf } from './places.js';
 
-/** The key of a list if it means nothing to users: a text that is called `id` or is read-only. */
+/** The key of a list if it means nothing to users: a text that is called `id` or is read-only, and may be random. */
 export function generatedKey({ key = [], fields }: FieldNode): string | undefined {
   const field = key.length === 1 ? fields.find(({ name }) => name === key[0]) : undefined;
-  return field?.kind === 'string' && (field.name === 'id' || field.readOnly) ? field.name : undefined;
+  const canBeRandom = field?.kind === 'string' && field.references === undefined && KEY_GENERATORS.has(field.format);
+  return canBeRandom && (field.name === 'id' || field.readOnly) ? field.name : undefined;
 }
 
 /** What to store for a value of the form. Throws StoreError if a component has put an Error in its place. */
@@ -42,7 +43,8 @@ function itemsOf(list: FieldNode, values: unknown[]): Tree[] {
   const used = new Set<Tree | undefined>([undefined]);
   return items.map((item) => {
     const { [name]: key, ...rest } = item;
-    if (used.has(key)) return generated === undefined ? rest : { ...rest, [name]: newId() };
+    if (used.has(key))
+      return generated === undefined ? rest : { ...rest, [name]: KEY_GENERATORS.get(keyFields[0]!.format)!() };
     used.add(key);
     return item;
   });

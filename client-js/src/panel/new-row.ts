@@ -6,7 +6,7 @@ import { where } from '../contract/read-statements.js';
 import { isObject, pointerOf } from '../contract/trees-to-rows.js';
 import type { Operation } from '../core/core-types.js';
 import { StoreError } from '../errors.js';
-import { newId } from '../lists/move.js';
+import { KEY_GENERATORS } from '../forms/key-generators.js';
 import { columnSegments } from '../paths/build-paths.js';
 import { valueAt } from '../paths/list-position.js';
 import type { ListPlace } from '../paths/place.js';
@@ -164,24 +164,6 @@ export function generatedKey({ own, root }: Table): Leaf | undefined {
 export function opaqueKey(table: Table): Leaf | undefined {
   const key = generatedKey(table);
   return key && (/(^|_)(uu)?id$|Id$/.test(key.name) || key.schema.readOnly || key.schema.format) ? key : undefined;
-}
-
-/** By `format`, as in server/transfer/new_keys.py. */
-const KEY_GENERATORS = new Map<unknown, () => string>([
-  [undefined, newId],
-  ['uuid', newUuid],
-  ['uuid4', newUuid],
-  ['guid', newUuid],
-  ['nanoid', () => newId().slice(0, 21)],
-]);
-
-/** Version 4 (RFC 9562 section 5.4). Pages that are served without TLS have no `crypto.randomUUID`. */
-function newUuid(): string {
-  const bytes = crypto.getRandomValues(new Uint8Array(16));
-  bytes[6] = (bytes[6]! & 0x0f) | 0x40;
-  bytes[8] = (bytes[8]! & 0x3f) | 0x80;
-  const digits = Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
-  return digits.replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
 }
 
 /** The inserts of a row and its nested lists, for `OnDemandStore.prepare`. The tree need not be valid. */

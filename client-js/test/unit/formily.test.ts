@@ -273,6 +273,16 @@ describe('a formily form', () => {
     expect(form.values.points).toEqual(store.get('annotation/a1/points'));
   });
 
+  it('gives a new item a key of the format that the contract asks for (G29)', async () => {
+    const list = (properties: object) => ({ type: 'array', items: { type: 'object', required: ['id'], properties } });
+    const steps = list({ id: { type: 'string', format: 'uuid' } });
+    const server = new FakeServer(ENGINES[0]!, { properties: { task: list({ id: { type: 'string' }, steps }) } });
+    server.commit([['i', 'task', ['t1'], {}]]);
+    const store = await connectStore(server);
+    await bindForm(store, 'task/t1').form.createArrayField({ name: 'steps' }).push({});
+    expect(store.get('task/t1/steps')).toEqual([{ id: expect.stringMatching(/^[0-9a-f]{8}-[0-9a-f-]{27}$/) }]);
+  });
+
   it('writes fields inside layouts and inside JSON values, and obeys your validators (G4)', async () => {
     const { store } = await setUp();
     const bound = bindForm(store, 'annotation/a1');
