@@ -108,8 +108,8 @@ const NUMBER = /^[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?$/i;
 /** Converts text to a number: empty text to null; text that is not a number (yet) stays text. */
 export function numberOf(typed: Tree | undefined): Tree | undefined {
   if (typeof typed !== 'string') return typed;
-  // Input methods for Chinese and Japanese may produce full-width digits.
-  const text = typed.normalize('NFKC').trim();
+  // Input methods for Chinese and Japanese may produce full-width digits, and their own full stop.
+  const text = typed.normalize('NFKC').replace('。', '.').trim();
   if (text === '') return null;
   if (!NUMBER.test(text)) return typed;
   const number = Number(text);

@@ -83,12 +83,12 @@ const LABEL_PROPERTIES = ['name', 'title', 'label'];
 export function rowLabel(node: FieldNode, row: unknown): string | undefined {
   if (!isObject(row)) return undefined;
   const values = labelProperties(node).map((name) => row[name]);
-  return values.map((value) => (typeof value === 'number' ? String(value) : text(value))).find(Boolean);
+  return values.map((value) => (/^(number|bigint)$/.test(typeof value) ? String(value) : text(value))).find(Boolean);
 }
 
 /** The names of the properties that `rowLabel` tries. */
 export function labelProperties(node: FieldNode): string[] {
-  return [node.extra['x-label'] ?? LABEL_PROPERTIES].flat().map(String);
+  return [node.extra['x-label'] ?? LABEL_PROPERTIES].flat().filter((name) => typeof name === 'string');
 }
 
 /**

@@ -18,7 +18,7 @@ export type InputKind =
   | 'json';
 
 export function componentOf({ extra }: FieldNode): string {
-  return String(extra['x-component'] ?? '').toLowerCase();
+  return typeof extra['x-component'] === 'string' ? extra['x-component'].toLowerCase() : '';
 }
 
 /** A slider with more steps cannot reach most of its values. */

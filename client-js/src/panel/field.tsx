@@ -182,6 +182,7 @@ export function ConflictNote({
     node?.choices?.find((choice) => sameTree(choice.value, theirs))?.title ??
     (typeof theirs === 'object' && theirs !== null ? '…' : String(theirs ?? texts.none));
   const value = text.length > MAX_VALUE_LENGTH ? `${text.slice(0, MAX_VALUE_LENGTH)}…` : text;
+  const paths = conflicts.map(({ path }) => path);
   const isOwn = by !== undefined && by === session.store.status.user;
   const button = (which: 'mine' | 'theirs', label: string): ReactElement => (
     <button
@@ -190,7 +191,7 @@ export function ConflictNote({
       onClick={({ currentTarget }) => {
         const field = currentTarget.closest('.sl-field')?.querySelector<HTMLElement>('input, select, textarea');
         (field ?? currentTarget.closest<HTMLElement>('.sharelite-panel'))?.focus();
-        session.run(conflicts[0]!.path, () => conflicts.forEach(({ path }) => session.draft?.resolve(path, which)));
+        session.run(conflicts[0]!.path, () => session.draft?.resolve(paths, which));
       }}
     >
       {label}

@@ -11,7 +11,7 @@ import { NewRow } from './new-row.js';
 import { useLive, usePanel, type Panel } from './panel-context.js';
 import type { PropertyPanelProps } from './panel-props.js';
 import { GENERAL, INPUT_ERROR } from './panel-session.js';
-import { firstError, type Rows } from './rows.js';
+import { firstError, matcher, type Rows } from './rows.js';
 
 const MAX_NOTICES = 3;
 
@@ -88,10 +88,8 @@ function Notices({ rows, layout }: Omit<FooterProps, 'onDone'>): ReactElement {
   const { session, texts } = panel;
   const { problem, rejection, errors, conflicts, lost } = useLive(() => {
     const { errors, conflicts, lost } = session.summary;
-    const hasNoField = ({ path = '' }: { path?: string }): boolean => {
-      const row = rows?.paths.find((one) => path.startsWith(`${one}/`));
-      return !row || !layout?.parts.flatMap(propertiesIn).some(({ suffix }) => path === row + suffix);
-    };
+    const fields = rows && layout ? layout.parts.flatMap(propertiesIn).map((one) => matcher(rows, one)) : [];
+    const hasNoField = ({ path }: { path?: string }): boolean => !fields.some((isHere) => isHere(path));
     const general = session.problems.get(GENERAL);
     const rejected = session.draft?.rejection;
     const isSolved = general?.code === INPUT_ERROR && session.problems.size === 1 && errors.length === 0;

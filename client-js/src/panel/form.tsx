@@ -9,6 +9,7 @@ import { move } from '../lists/move.js';
 import { keySegment } from '../paths/key.js';
 import { valueAt } from '../paths/list-position.js';
 import type { ListPlace, RowPlace } from '../paths/place.js';
+import { withinAny } from '../paths/within.js';
 import { Field } from './field.js';
 import { Icon, IconButton } from './icon.js';
 import {
@@ -86,7 +87,8 @@ function countOf(rows: Rows, part: LayoutPart): number {
 function needsAttention({ session, paths }: Rows, suffix: string): boolean {
   const { errors, conflicts } = session.summary;
   const places = [...errors, ...conflicts, ...(session.draft?.rejection?.errors ?? [])].map(({ path }) => path ?? '');
-  return [...places, ...session.problems.keys()].some((place) => paths.some((path) => isWithin(place, path + suffix)));
+  places.push(...session.problems.keys());
+  return places.length > 0 && places.some(withinAny(paths.map((path) => path + suffix)));
 }
 
 function Section({

@@ -10,7 +10,7 @@ import { canReset, defaultOf } from './layout.js';
 import { useLive, usePanel } from './panel-context.js';
 import type { PanelTexts } from './panel-texts.js';
 import type { Update } from './rows.js';
-import { InputError, useGesture, useTyping, type InputProps } from './use-gesture.js';
+import { InputError, isComposing, useGesture, useTyping, type InputProps } from './use-gesture.js';
 
 interface NumberProps extends InputProps {
   /** The letter of a vector's component. The unit is then beside the title. */
@@ -33,10 +33,13 @@ export function NumberInput({ axis, wrap, ...input }: NumberProps): ReactElement
 
   function onKeyDown(event: KeyboardEvent<HTMLInputElement>): void {
     const direction = ARROWS[event.key];
-    if (!direction || state.readOnly || event.nativeEvent.isComposing) return props.onKeyDown(event);
+    if (!direction || state.readOnly || isComposing(event.nativeEvent)) return props.onKeyDown(event);
     event.preventDefault();
-    const next = (Number(numberOf(props.value)) || 0) + direction * keyStep(node) * (event.shiftKey ? 10 : 1);
-    type(String(Math.min(maximum, Math.max(minimum, Number(next.toPrecision(15))))));
+    // Stepping from 0 would replace the values of all rows.
+    if (state.mixed && props.value === '') return;
+    const next = sum(numberOf(props.value), direction * keyStep(node) * (event.shiftKey ? 10 : 1));
+    const isInRange = next >= minimum && next <= maximum;
+    type(String(isInRange ? next : Math.min(maximum, Math.max(minimum, Number(next)))));
   }
 
   return (
@@ -61,6 +64,13 @@ export function NumberInput({ axis, wrap, ...input }: NumberProps): ReactElement
 }
 
 const ARROWS: Record<string, number> = { ArrowUp: 1, ArrowDown: -1 };
+
+/** Exact for integers of any size. Otherwise rounded, so that 0.1 + 0.2 is 0.3. */
+function sum(value: Tree | undefined, step: number): number | bigint {
+  const isWhole = typeof value === 'bigint' || Number.isSafeInteger(value);
+  if (isWhole && Number.isInteger(step)) return BigInt(value as number | bigint) + BigInt(step);
+  return Number(((Number(value) || 0) + step).toPrecision(15));
+}
 
 /** Without a step in the contract, a power of ten that divides the range into 100 to 1000 steps. */
 function keyStep(node: FieldNode): number {

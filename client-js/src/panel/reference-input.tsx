@@ -10,7 +10,7 @@ import { Icon } from './icon.js';
 import { canReset, referenceOf, type ReferenceTarget } from './layout.js';
 import { useLive, usePanel, type Panel } from './panel-context.js';
 import { isKeyValue, setValue } from './rows.js';
-import type { InputProps } from './use-gesture.js';
+import { isComposing, type InputProps } from './use-gesture.js';
 
 const MAX_OPTIONS = 50;
 
@@ -56,7 +56,7 @@ export function ReferenceInput({ rows, property, state, attributes }: InputProps
   }
 
   function onKeyDown(event: KeyboardEvent): void {
-    if (event.nativeEvent.isComposing) return;
+    if (isComposing(event.nativeEvent)) return;
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
     if (step && !isOpen) open();
     else if (step) setActive(Math.min(options.length - 1, Math.max(0, active + step)));

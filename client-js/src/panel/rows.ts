@@ -6,7 +6,9 @@ import { isObject } from '../contract/trees-to-rows.js';
 import type { Operation } from '../core/core-types.js';
 import { StoreError } from '../errors.js';
 import { editorsIn, type Editor } from '../forms/bind-field.js';
+import { memo } from '../memo.js';
 import type { BranchPlace, RowPlace } from '../paths/place.js';
+import { withinAny } from '../paths/within.js';
 import type { ErrorLike } from '../zh.js';
 import { canReset, defaultOf, type LayoutPart, type Property } from './layout.js';
 import type { PanelSession } from './panel-session.js';
@@ -45,10 +47,19 @@ export function valueIn(tree: Tree | undefined, names: readonly string[]): Tree 
 /** Whether a value can identify a row, so that an `OnDemandStore` looks up references and duplicates by it. */
 export const isKeyValue = (value: unknown): value is Value => /^(string|number|bigint)$/.test(typeof value);
 
+/** The rows that exist. `read` has the result of `sources`, and `values` those of each part, by its `names`. */
+interface Snapshot {
+  read: (Tree | undefined)[];
+  places: (RowPlace | BranchPlace)[];
+  paths: string[];
+  values: WeakMap<readonly string[], (Tree | undefined)[]>;
+}
+
 export class StoredRows implements Rows {
   readonly isNew = false;
   private readonly sources: ObservableValue<Tree | undefined>[];
-  private cache: { revision: number; places: (RowPlace | BranchPlace)[]; paths: string[]; trees: Tree[] } | undefined;
+  private snapshot: Snapshot | undefined;
+  private revision = -1;
 
   constructor(
     readonly session: PanelSession,
@@ -63,15 +74,15 @@ export class StoredRows implements Rows {
     return () => cleanup.forEach((stop) => stop());
   }
 
-  /** Only those that exist. */
-  private get existing(): NonNullable<StoredRows['cache']> {
-    const { revision } = this.session;
-    if (this.cache?.revision === revision) return this.cache;
-    const trees = this.sources.map(({ get }) => get());
-    const places = this.places.filter((_, at) => trees[at] !== undefined);
-    const paths = places.map(({ path }) => path);
-    this.cache = { revision, places, paths, trees: trees.filter((tree) => tree !== undefined) };
-    return this.cache;
+  /** Most revisions come from presence, and change none of the rows. */
+  private get existing(): Snapshot {
+    if (this.revision === this.session.revision) return this.snapshot!;
+    const read = this.sources.map(({ get }) => get());
+    this.revision = this.session.revision;
+    if (this.snapshot?.read.every((tree, at) => tree === read[at])) return this.snapshot;
+    const places = this.places.filter((_, at) => read[at] !== undefined);
+    this.snapshot = { read, places, paths: places.map(({ path }) => path), values: new WeakMap() };
+    return this.snapshot;
   }
 
   get paths(): readonly string[] {
@@ -79,11 +90,14 @@ export class StoredRows implements Rows {
   }
 
   values({ names }: Pick<LayoutPart, 'names'>): (Tree | undefined)[] {
-    return this.existing.trees.map((tree) => valueIn(tree, names));
+    const { read, values } = this.existing;
+    return memo(values, names, () => read.filter((tree) => tree !== undefined).map((tree) => valueIn(tree, names)));
   }
 
   canWrite({ node, suffix }: LayoutPart): boolean {
-    return !node.readOnly && this.paths.every((path) => this.session.canWrite(path + suffix));
+    // Only rules make the rights of rows differ.
+    const paths = this.session.store.status.rules ? this.paths : this.paths.slice(0, 1);
+    return !node.readOnly && paths.every((path) => this.session.canWrite(path + suffix));
   }
 
   begin(part: LayoutPart): Gesture {
@@ -99,17 +113,22 @@ export class StoredRows implements Rows {
     const open = (): NonNullable<typeof opened> => {
       const isNew = session.draft === undefined;
       const draft = session.openDraft();
-      const changes = draft?.changes ?? [];
-      const wasDrafted = targets.map((target) => changes.some((changed) => isWithin(target, changed)));
+      const wasDrafted = targets.map(withinAny(draft?.changes ?? []));
       return { draft: draft ?? session.openGestureDraft(), isGesture: draft === undefined, isNew, wasDrafted };
+    };
+    /** Skips the rows without a value, and those that were deleted in the meantime. */
+    const setAll = (draft: Draft, values: readonly (Tree | undefined)[]): void => {
+      const existing = new Set(this.paths);
+      draft.transact((t) =>
+        values.forEach(
+          (value, at) => value !== undefined && existing.has(places[at]!.path) && t.set(targets[at]!, value),
+        ),
+      );
     };
     const write = (values: readonly Tree[]): void => {
       if (!opened?.draft.open) opened = open();
       const { draft, isGesture } = opened;
-      const existing = new Set(this.paths);
-      draft.transact((t) =>
-        targets.forEach((target, at) => existing.has(places[at]!.path) && t.set(target, values[at]!)),
-      );
+      setAll(draft, values);
       // In the panel's draft, a later edit of another property may make the row valid again.
       const [error] = isGesture ? draft.errors : [];
       if (error) throw new StoreError(error.code ?? 'invalid', error.message);
@@ -120,9 +139,12 @@ export class StoredRows implements Rows {
       if (!opened?.draft.open) return;
       const { draft, isGesture, wasDrafted } = opened;
       if (isGesture) return draft.revert();
-      for (const [at, target] of targets.entries())
-        if (wasDrafted[at]) draft.set(target, before[at] ?? null);
-        else draft.revert(target);
+      // Not row by row, because each call validates the whole draft.
+      draft.revert(targets.filter((_, at) => !wasDrafted[at]));
+      setAll(
+        draft,
+        before.map((value, at) => (wasDrafted[at] ? (value ?? null) : undefined)),
+      );
     };
     return {
       set(update) {
@@ -192,9 +214,12 @@ export function isChanged(rows: Rows, property: Property): boolean {
   return canReset(property) && rows.values(property).some(differs);
 }
 
+const pathSets = new WeakMap<readonly string[], Set<string>>();
+
 /** Whether a path is that of the part in one of the rows. */
-function matcher(rows: Rows, { suffix }: LayoutPart): (path: string | undefined) => boolean {
-  return (path) => path?.endsWith(suffix) === true && rows.paths.includes(path.slice(0, -suffix.length));
+export function matcher({ paths }: Rows, { suffix }: LayoutPart): (path: string | undefined) => boolean {
+  const selected = memo(pathSets, paths, () => new Set(paths));
+  return (path) => path?.endsWith(suffix) === true && selected.has(path.slice(0, -suffix.length));
 }
 
 export function stateOf(rows: Rows, property: Property): PropertyState {

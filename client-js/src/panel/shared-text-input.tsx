@@ -3,7 +3,9 @@
 
 import { useEffect, useRef, type ReactElement } from 'react';
 import type { Store, Unsubscribe } from '../api.js';
-import { bindTextarea, openText, type TextOptions } from '../text/index.js';
+import { trimmed } from '../text/diff.js';
+import { bindTextarea, type TextOptions } from '../text/index.js';
+import { OpenText } from '../text/shared-text.js';
 import { usePanel } from './panel-context.js';
 import type { InputProps } from './use-gesture.js';
 
@@ -37,16 +39,20 @@ export default function SharedTextInput({ property, state: { path }, attributes 
 
 /** Edits the words of a rich text. The others keep their formatting. */
 function bindRichText(store: Store, path: never, element: HTMLTextAreaElement, options: TextOptions): Unsubscribe {
-  const text = openText(store, path, options);
+  const text = new OpenText(store, path, options);
   let shown: string | undefined;
   let isWriting = false;
+  let isComposing = false;
   const show = (): void => {
     element.readOnly = text.readOnly;
     if (isWriting || text.value === shown) return;
     const { selectionStart, selectionEnd } = element;
     shown = text.value;
+    const change = trimmed(element.value, { start: 0, end: element.value.length, text: shown });
+    const shifted = (at: number): number =>
+      at <= change.start ? at : change.start + change.text.length + Math.max(0, at - change.end);
     element.value = shown;
-    element.setSelectionRange(selectionStart, selectionEnd);
+    element.setSelectionRange(shifted(selectionStart), shifted(selectionEnd));
   };
   const write = (): void => {
     isWriting = true;
@@ -57,11 +63,24 @@ function bindRichText(store: Store, path: never, element: HTMLTextAreaElement, o
       isWriting = false;
     }
   };
-  element.addEventListener('input', write);
+  // Setting the value would cancel the composition of an input method, so the edits of others wait for its end.
+  const compose = (isActive: boolean): void => {
+    if (isComposing === isActive) return;
+    isComposing = isActive;
+    if (!isActive && !text.readOnly) write();
+    text.pause(isActive);
+  };
+  const listeners = Object.entries({
+    input: () => isComposing || write(),
+    compositionstart: () => compose(true),
+    compositionend: () => compose(false),
+  });
+  for (const [type, listener] of listeners) element.addEventListener(type, listener);
   text.subscribe(show);
   show();
   return () => {
-    element.removeEventListener('input', write);
+    for (const [type, listener] of listeners) element.removeEventListener(type, listener);
+    compose(false);
     text.close();
   };
 }

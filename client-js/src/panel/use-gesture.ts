@@ -18,6 +18,9 @@ export interface InputProps {
 /** Thrown by a parser for text that is not a value of its property. */
 export class InputError extends Error {}
 
+/** Whether a key belongs to an input method. Safari ends a composition before it reports the key that ended it. */
+export const isComposing = (event: globalThis.KeyboardEvent): boolean => event.isComposing || event.keyCode === 229;
+
 interface GestureControl {
   /** Begins a gesture, or continues it. */
   set(update: Update): void;
@@ -47,7 +50,7 @@ export function useGesture(rows: Rows, part: LayoutPart, onCancel?: () => void):
     };
     // On the window, because Safari does not focus a slider that is dragged.
     const onKeyDown = (event: globalThis.KeyboardEvent): void => {
-      if (event.key !== 'Escape' || event.isComposing) return;
+      if (event.key !== 'Escape' || isComposing(event)) return;
       event.preventDefault();
       event.stopPropagation();
       cancel();
@@ -112,8 +115,7 @@ export function useTyping(
   }
 
   function onKeyDown(event: KeyboardEvent<TextElement>): void {
-    // Safari ends the composition of an input method before it reports the Enter that ended it.
-    if (event.nativeEvent.isComposing || event.keyCode === 229) return;
+    if (isComposing(event.nativeEvent)) return;
     if (event.key === 'Enter' && event.currentTarget.tagName === 'INPUT') end();
     if (event.key === 'Escape' && hasProblem) {
       event.preventDefault();

@@ -113,8 +113,8 @@ const slider = (): HTMLInputElement => all('[type=range]')[0] as HTMLInputElemen
 const button = (name: string): HTMLElement | undefined =>
   all('button').find((one) => (one.getAttribute('aria-label') ?? one.textContent) === name);
 const press = (name: string): Promise<void> => settle(() => button(name)!.click());
-const key = (element: Element, name: string): Promise<void> =>
-  settle(() => element.dispatchEvent(new KeyboardEvent('keydown', { key: name, bubbles: true })));
+const key = (element: Element, name: string, keyCode = 0): Promise<void> =>
+  settle(() => element.dispatchEvent(new KeyboardEvent('keydown', { key: name, keyCode, bubbles: true })));
 const fieldPaths = (): string[] => all('.sl-field').map(({ dataset }) => dataset.path!);
 
 function type(element: HTMLElement, value: string): Promise<void> {
@@ -165,6 +165,7 @@ describe('inputs', () => {
     ['Name', 'Way out', 'name', 'Way out'],
     ['Shape', 'x', 'shape', 'x'],
     ['Position Y', '－２.５', 'position', { x: 1, y: -2.5, z: 0 }],
+    ['Position Y', '2。5', 'position', { x: 1, y: 2.5, z: 0 }],
     ['Range 2', '7', 'range', [0, 7]],
     ['Tags', '["a"]', 'tags', ['a']],
     ['Limit', '', 'limit', null],
@@ -176,6 +177,25 @@ describe('inputs', () => {
     await open();
     await enter(name, text);
     expect([store.get(`sign/a/${property}`), server.pushes.length]).toEqual([value, 1]);
+  });
+
+  it.each([
+    ['1700000000000001', '1700000000000002'],
+    ['9007199254740993', '9007199254740994'],
+  ])('step %s to %s (G18)', async (from, to) => {
+    await open();
+    await enter('Limit', from);
+    await key(input('Limit'), 'ArrowUp');
+    expect(String(store.get('sign/a/limit'))).toBe(to);
+  });
+
+  it('ignore keywords of the wrong type (G18)', async () => {
+    const odd = { toString: 1 };
+    const name = { ...TEXT, 'x-component': odd, 'x-i18n': [odd], 'x-step': odd, 'x-unit': odd };
+    const items = { type: 'object', properties: { id: TEXT, name }, 'x-label': [odd, 'constructor', 'name'] };
+    await connect({ properties: { sign: { type: 'array', items } } }, [['i', 'sign', ['a'], { name: 'Exit' }]]);
+    await mount({ language: '__proto__' });
+    expect([textsOf('h2'), input('Name').value]).toEqual([['Exit'], 'Exit']);
   });
 
   it('reset a value to its default, also a nullable one (G18)', async () => {
@@ -239,6 +259,13 @@ describe('without confirm', () => {
       expect([store.get('sign/a'), server.pushes, store.drafts]).toEqual([before, [], []]);
     },
   );
+
+  it('the Escape that ends a composition in Safari keeps the typed text (G19)', async () => {
+    await open();
+    await type(input('Name'), '安全出口');
+    await key(input('Name'), 'Escape', 229);
+    expect(input('Name').value).toBe('安全出口');
+  });
 
   it('typed text goes to its own row when the selection changes (G19)', async () => {
     const panel = await open();
@@ -375,6 +402,33 @@ it('edits several rows together, and keeps the other components of their vectors
   await type(input('Size'), '50');
   await key(input('Size'), 'Escape');
   expect([store.get(SIZE), store.get('sign/b/icon/size'), server.pushes.length]).toEqual([14, 30, 1]);
+});
+
+it('does not step values that are mixed (G22)', async () => {
+  await open({ path: ['sign/a', 'sign/b'] });
+  await key(input('Size'), 'ArrowUp');
+  expect([store.get(SIZE), store.get('sign/b/icon/size')]).toEqual([14, 30]);
+});
+
+it('discards typing and resolves conflicts for many rows at once (G22)', async () => {
+  const ids = Array.from({ length: 30 }, (_, at) => `s${at}`);
+  await connect(
+    contractWith(SIGN),
+    ids.map((id) => ['i', 'sign', [id], { name: id }]),
+  );
+  await mount({ path: ids.map((id) => `sign/${id}`), confirm: true });
+  const draft = store.draft([], { name: PANEL_DRAFT });
+  const notified = vi.fn();
+  draft.subscribe(notified);
+  await settle(() => draft.set('sign/s1/icon/size', 20));
+  await type(input('Size'), '50');
+  await key(input('Size'), 'Escape');
+  expect([draft.changes, store.get('sign/s1/icon/size')]).toEqual([['sign/s1/icon/size'], 20]);
+  await enter('Size', '60');
+  await settle(() => server.commit(ids.map((id) => ['u', 'sign', [id], { 'icon.size': 7 }])));
+  await press('Keep mine');
+  expect([draft.changes.length, draft.conflicts]).toEqual([ids.length, []]);
+  expect(notified.mock.calls.length).toBeLessThan(ids.length / 2);
 });
 
 it('follows the rights of a role in all selected rows (G23)', async () => {
@@ -522,6 +576,22 @@ it('edits the words of a rich text, and shows those of others (G18)', async () =
   expect(other.value).toBe('One\ntwo');
   await settle(() => other.set('One\nmore'));
   expect(input('Note').value).toBe('One\nmore');
+});
+
+it('keeps the composition and the caret in a rich text while another user types (G18)', async () => {
+  await connect(contractWith({ ...SIGN, note: { ...TEXT, 'x-sql': { sharedText: 'rich' } } }));
+  await import('../../src/panel/shared-text-input.js');
+  await mount();
+  const other = openText(await connectStore(server), 'sign/a/note');
+  const note = input('Note');
+  await type(note, '安全');
+  await settle(() => note.dispatchEvent(new Event('compositionstart')));
+  await type(note, '安全chu');
+  await settle(() => other.set(`东侧${other.value}`));
+  expect([note.value, other.value]).toEqual(['安全chu', '东侧安全']);
+  await type(note, '安全出口');
+  await settle(() => note.dispatchEvent(new Event('compositionend')));
+  expect([note.value, other.value, note.selectionStart]).toEqual(['东侧安全出口', '东侧安全出口', 6]);
 });
 
 it('reads bytes from a file (G18)', async () => {
