@@ -24,12 +24,12 @@ def crane() -> Shapes:
     for start in ((0, -1, 34), (0, 1, 34)):
         shapes.beam(YELLOW, start, (0, 0, 41), 0.4)
     for end in ((-11, 0, 35.4), (13, 0, 35.4), (28, 0, 35.4)):
-        shapes.beam(DARK, (0, 0, 41), end, 0.12)
+        shapes.beam(CONCRETE, (0, 0, 41), end, 0.12)
     shapes.box(CONCRETE, (-10.5, 0, 31.6), (3, 1.6, 2.4))
     shapes.box(WHITE, (1.6, -1.7, 31.8), (2.2, 1.5, 2.2))
     shapes.box(DARK, (1.9, -1.7, 32.6), (1.7, 1.56, 1))
     shapes.box(DARK, (24, 0, 33.5), (1.6, 1.5, 0.4))
-    shapes.beam(DARK, (24, 0, 33.5), (24, 0, 25.5), 0.12)
+    shapes.beam(CONCRETE, (24, 0, 33.5), (24, 0, 25.5), 0.12)
     shapes.box("#b5533c", (24, 0, 25), (6, 0.8, 0.5))
     return shapes
 

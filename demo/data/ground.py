@@ -91,7 +91,7 @@ class Ground:
         shapes = Shapes()
         shapes.add_textured(surface)
         border = np.concatenate([index[0, :-1], index[:-1, -1], index[-1, :0:-1], index[:0:-1, 0]])
-        shapes.add("#d9cdb8", _sides(vertices[border]))
+        shapes.add("#7d705f", _sides(vertices[border]))
         return shapes
 
 

@@ -74,7 +74,7 @@ def layers(ground: Ground) -> Iterator[Change]:
     yield layer("ground.glb", "mesh", "Ground", "地形", locked=True)
     yield layer("crane.glb", "mesh", "Tower crane", "塔吊", position=on_ground(-21, 15), rotation=xyz(0, 0, -32))
     yield layer("offices.glb", "mesh", "Site offices", "工地办公室", position=on_ground(-22, -28))
-    yield layer("city.jpg", "panorama", "Gate", "大门", position=on_ground(26, -30, 1.7), credit=PANORAMAS)
+    yield layer("city.jpg", "panorama", "Gate", "大门", position=on_ground(25, -42, 1.7), credit=PANORAMAS)
     yield layer("courtyard.jpg", "panorama", "Courtyard", "庭院", position=on_ground(74, -11, 1.7), credit=PANORAMAS)
 
 

@@ -55,7 +55,7 @@ function addGizmo(stage: Stage, editor: Editor, viewport: Viewport): Unsubscribe
     else {
       const isFlat = isPlan && mode === 'rotate';
       Object.assign(gizmo, { mode, showX: !isFlat, showY: !isFlat, showZ: !isPlan || isFlat });
-      gizmo.size = (isPlan ? 640 : 22_000 / camera.fov) / viewport.size.y;
+      gizmo.size = (isPlan ? 640 : 550) / viewport.size.y;
       gizmo.attach(pivot);
       new Box3().setFromPoints(rows.map((row) => anchorOf(stage, row))).getCenter(pivot.position);
       pivot.quaternion.copy(quaternionOf(mode === 'scale' ? rows[0]!.rotation : undefined));
