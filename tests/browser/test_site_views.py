@@ -18,8 +18,10 @@ from tests.support.site_editor import SiteWindow
 expect.set_options(timeout=TIMEOUT)
 Point = tuple[float, float, float]
 #: Two walls of the south front, and points on them.
-WALL, NEIGHBOUR = "element/S3-wall-S2", "element/S1-wall-S5"
-ON_WALL, ON_NEIGHBOUR = (-6, -9.15, 8.05), (12, -9.15, 0.85)
+WALL = "element/S3-wall-S2"
+NEIGHBOUR = "element/S1-wall-S5"
+ON_WALL = (-6, -9.15, 8.05)
+ON_NEIGHBOUR = (12, -9.15, 0.85)
 WALL_CENTER = [-6, -9, 8.05]
 
 
@@ -115,7 +117,8 @@ def test_a_colleague_sees_the_selection_and_the_pointer(ada: SiteWindow, bob: Si
 
 def test_a_drag_is_seen_live_and_becomes_one_commit(site: Site, ada: SiteWindow, bob: SiteWindow) -> None:
     click(ada, ON_WALL)
-    version, camera = ada.version, ada.probe("camera")
+    version = ada.version
+    camera = ada.probe("camera")
     start_drag(ada, 30, 0)
     wait_for_wall(bob, is_moved=True)
     assert columns(site, WALL, "position") == WALL_CENTER
@@ -197,7 +200,8 @@ def picture(window: SiteWindow) -> Image.Image:
 
 
 def color_at(window: SiteWindow, image: Image.Image, point: Point) -> Any:
-    return image.getpixel(on_page(window, point))
+    x, y = on_page(window, point)
+    return image.getpixel((int(x), int(y)))
 
 
 def test_colours_and_hidden_storeys_are_shared(site: Site, ada: SiteWindow, bob: SiteWindow) -> None:
