@@ -87,21 +87,21 @@ def storeys(levels: range) -> Iterator[Change]:
 def annotations(ground: Ground) -> Iterator[Change]:
     yield row(
         "annotation", "crack", "Crack in the parapet", "窗下墙裂缝", element="S2-wall-S4", position=xyz(6, -9.2, 4.5),
-        icon={"shape": "triangle", "color": "#f0616d", "size": 20},
-        leader={"shape": "elbow", "angle": -35, "length": 60}, text={"placement": "right"}, visibility={"priority": 10},
+        icon={"shape": "triangle", "color": "#f0616d", "size": 15},
+        leader={"shape": "elbow", "angle": 22, "length": 75}, text={"placement": "right"}, visibility={"priority": 10},
     )  # fmt: skip
     yield row(
         "annotation", "pour", "Next pour: Tuesday", "下次浇筑：周二", element="S6-slab", position=xyz(10, -3, 18.4),
-        icon={"color": "#f2b35d"}, leader={"shape": "elbow", "angle": 40, "length": 60}, text={"placement": "right"},
+        icon={"color": "#f2b35d"}, leader={"shape": "elbow", "angle": 25, "length": 70}, text={"placement": "right"},
     )  # fmt: skip
     yield row(
-        "annotation", "trees", "Protected cottonwoods", "受保护的杨树", position=xyz(-8, 62, 24),
+        "annotation", "trees", "Protected cottonwoods", "受保护的杨树", position=xyz(17.4, 57.5, 25),
         icon={"shape": "diamond", "color": "#9ad36a"},
     )  # fmt: skip
     yield row("annotation", "bridge", "Footbridge stays open", "人行桥保持通行", position=xyz(72, 75, 3.5))
     yield row(
-        "annotation", "muster", "Assembly point", "紧急集合点", position=xyz(-28, -16, ground.height(-28, -16)),
-        icon={"shape": "square", "color": "#7fb2ff"},
+        "annotation", "muster", "Assembly point", "紧急集合点", position=xyz(-31, -2, ground.height(-31, -2)),
+        icon={"shape": "square", "color": "#7fb2ff", "size": 11},
     )  # fmt: skip
 
 
@@ -117,15 +117,13 @@ def drawings(ground: Ground) -> Iterator[Change]:
         "Site fence",
         "施工围挡",
         closed=True,
-        line={"dash": "dashed", "width": 2},
+        line={"dash": "dashed", "width": 1.5, "color": "#ffffff", "opacity": 0.7},
         fill={"opacity": 0},
     )
     yield from points("drawing", "fence", [(-34, -36), (32, -36), (32, 26), (-40, 26)])
     yield row("drawing", "storage", "Storage area", "材料堆场", closed=True, measured=True, line={"width": 2})
     yield from points("drawing", "storage", [(0, -31), (18, -31), (18, -20), (0, -20)])
-    yield row(
-        "route", "walk", "From the bridge to the gate", "从人行桥到大门", line={"color": "#7fb2ff", "dash": "dotted"}
-    )
+    yield row("route", "walk", "Site walk", "工地漫游", line={"color": "#7fb2ff", "dash": "dotted"})
     yield from points("route", "walk", [(60, 42), (52, 16), (46, -8), (44, -26), (30, -30), (22, -18), (4, -15)])
 
 

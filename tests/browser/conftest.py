@@ -9,11 +9,12 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 import pytest
-from playwright.sync_api import Browser, Page, sync_playwright
+from playwright.sync_api import Browser, Page, expect, sync_playwright
 
 from scripts.browser import FLAGS, find
 from tests.support.demo_server import DemoServer
 from tests.support.site_editor import SiteWindow
+from tests.support.site_story import Team, run_sql
 
 #: Pages from this name do not count as HTTPS.
 INSECURE_HOST = "--host-resolver-rules=MAP app.example 127.0.0.1"
@@ -84,6 +85,18 @@ def windows(
         ada, bob = (SiteWindow(open_one(f"{address}&user={name}")) for name in ("Ada", "Bob"))
         assert ada.find("status").get_attribute("data-engine") == request.param
         yield ada, bob
+
+
+@pytest.fixture(scope="module", params=ENGINES_OF_MAPS)
+def team(request: pytest.FixtureRequest, chromium: Browser, demo: DemoServer) -> Iterator[Team]:
+    """Like `windows`, with SQL on the server, and without the point cloud, which takes most of each frame."""
+    expect.set_options(timeout=TIMEOUT)
+    project = demo.new_site()
+    run_sql(demo, project, "DELETE FROM layer WHERE kind = 'points'")
+    address = f"{demo.url}/demo/?project={project}&engine={request.param}"
+    with window_opener(chromium) as open_one:
+        ada, bob = (SiteWindow(open_one(f"{address}&user={name}")) for name in ("Ada", "Bob"))
+        yield Team(ada, bob, demo, project)
 
 
 @pytest.fixture(scope="session")

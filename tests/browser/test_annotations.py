@@ -9,8 +9,6 @@ from typing import Any
 import pytest
 from playwright.sync_api import Locator, expect
 
-from tests.browser.conftest import TIMEOUT
-from tests.support.demo_server import DemoServer
 from tests.support.server_process import ROOT
 from tests.support.site_editor import SiteWindow
 from tests.support.site_story import Team, button, centre, on_page
@@ -21,7 +19,7 @@ LOOK = """async () => {
   const frame = () => new Promise(requestAnimationFrame);
   await frame().then(frame);
   const layer = document.querySelector('.markers');
-  layer.querySelector('button').focus();
+  layer.querySelector('[data-path="annotation/a"]')?.focus();
   for (const animation of layer.getAnimations({ subtree: true })) {
     animation.pause();
     animation.currentTime = 100;
@@ -32,24 +30,21 @@ LOOK = """async () => {
     const names = [...style].filter((name) => !/^(--|z-index)/.test(name));
     const values = names.map((name) => `${name}: ${style.getPropertyValue(name)}`);
     return JSON.stringify([part.getBoundingClientRect(), part.children.length ? '' : part.textContent, values]);
-  });
+  }).sort();
 }"""
 
 
-@pytest.fixture
-def team(windows: tuple[SiteWindow, SiteWindow], demo: DemoServer) -> Team:
-    """The site with the annotations `a` and `b` on the ground, and nothing selected."""
-    expect.set_options(timeout=TIMEOUT)
-    team = Team(*windows, demo)
+@pytest.fixture(autouse=True)
+def two_annotations(team: Team) -> None:
+    """Leaves only the annotations `a` and `b`, which are on the ground and not selected."""
     team.sql("DELETE FROM annotation")
+    team.ada.find("viewport").click(position={"x": 20, "y": 100})  # clears the selection
     team.sql(
         'INSERT INTO annotation (id, name, chineseName, "position.x", "position.y")'
         " VALUES ('a', 'Gate', '大门', -20, -20), ('b', 'Store', '仓库', 25, -15)"
     )
     for window in team.both:
         expect(marker(window, "b")).to_be_visible()
-        window.page.keyboard.press("Escape")
-    return team
 
 
 def marker(window: SiteWindow, id: str) -> Locator:
@@ -89,7 +84,7 @@ def test_every_property_changes_the_marker(team: Team) -> None:
     base = {column: schema.get("default") for column, schema in columns.items()}
     base |= {column: True for column, schema in columns.items() if schema["type"] == "boolean"}
     base |= {"name": "Gate", "position.x": -20, "position.y": -20, "leader.dash": "dashed"}
-    base |= {"leader.start.marker": "dot", "leader.end.marker": "arrow"}
+    base |= {"leader.start.marker": "dot", "leader.end.marker": "arrow", "text.border.width": 3}
     base |= {"visibility.minDistance": 1, "visibility.fade": 200}
 
     def write(values: dict[str, Any]) -> None:

@@ -8,8 +8,6 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from tests.browser.conftest import TIMEOUT
-from tests.support.demo_server import DemoServer
 from tests.support.site_editor import SiteWindow
 from tests.support.site_story import Team, button, centre, on_page
 
@@ -17,13 +15,10 @@ from tests.support.site_story import Team, button, centre, on_page
 CORNERS = [(0, -31, 0), (18, -31, 0), (18, -20, 0)]
 
 
-@pytest.fixture
-def team(windows: tuple[SiteWindow, SiteWindow], demo: DemoServer) -> Team:
-    expect.set_options(timeout=TIMEOUT)
-    team = Team(*windows, demo)
+@pytest.fixture(autouse=True)
+def empty_site(team: Team) -> None:
     for table in ("annotation", "drawing", "route"):
         team.sql(f"DELETE FROM {table}")
-    return team
 
 
 def click_corners(window: SiteWindow, tool: str, count: int) -> None:

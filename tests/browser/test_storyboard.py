@@ -8,20 +8,16 @@ from typing import Any
 import pytest
 from playwright.sync_api import Locator, expect
 
-from tests.browser.conftest import TIMEOUT
-from tests.support.demo_server import DemoServer
+from tests.browser.conftest import Open
 from tests.support.site_editor import SiteWindow
 from tests.support.site_story import Team, button, on_page
 
 NAMES = ["The site", "From the river", "Inside the frame", "Storey 2"]
 
 
-@pytest.fixture
-def team(windows: tuple[SiteWindow, SiteWindow], demo: DemoServer) -> Team:
-    expect.set_options(timeout=TIMEOUT)
-    team = Team(*windows, demo)
+@pytest.fixture(autouse=True)
+def long_shots(team: Team) -> None:
     team.sql("UPDATE shot SET duration = 30")
-    return team
 
 
 def shots(window: SiteWindow) -> Locator:
@@ -40,7 +36,8 @@ def arrives(window: SiteWindow, position: list[float]) -> None:
 def orbit(window: SiteWindow) -> None:
     box = window.page.locator(".viewport").first.bounding_box()
     assert box
-    x, y = box["x"] + box["width"] / 2, box["y"] + box["height"] / 3
+    x = box["x"] + box["width"] / 2
+    y = box["y"] + box["height"] / 3
     window.page.mouse.move(x, y)
     window.page.mouse.down()
     window.page.mouse.move(x + 30, y, steps=2)
@@ -51,7 +48,8 @@ def orbit(window: SiteWindow) -> None:
 def test_playing_shows_the_shots_in_turn_in_one_window_only(team: Team) -> None:
     ada, bob = team.both
     team.sql("UPDATE shot SET duration = 1 WHERE id != 'storey'")
-    version, camera = team.version(), bob.probe("camera")
+    version = team.version()
+    camera = bob.probe("camera")
     button(ada, "Play").click()
     expect(ada.find("caption")).to_have_text("4 / 4Storey 2")
     button(ada, "Pause").click()
@@ -117,3 +115,11 @@ def test_a_route_is_walked_at_eye_height_to_its_end(team: Team) -> None:
     arrives(ada, end)
     expect(ada.find("caption")).to_have_count(0)
     assert on_page(bob, *end) == elsewhere
+
+
+def test_a_wall_display_plays_in_a_loop_without_controls(team: Team, open_window: Open) -> None:
+    team.sql("UPDATE shot SET duration = 2")
+    wall = open_window(f"{team.server.url}/demo/?project={team.project}&wall&lang=zh")
+    for name in ("从河上看", "工地全貌"):
+        wall.wait_for_function("(name) => document.querySelector('.caption b')?.textContent === name", arg=name)
+    expect(wall.locator(".storyboard")).to_have_count(0)

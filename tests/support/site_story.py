@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from typing import Any
-from urllib.parse import parse_qs, urlsplit
 
 from playwright.sync_api import Locator
 
@@ -17,6 +16,7 @@ class Team:
     ada: SiteWindow
     bob: SiteWindow
     server: DemoServer
+    project: str
 
     @property
     def both(self) -> tuple[SiteWindow, SiteWindow]:
@@ -26,10 +26,7 @@ class Team:
         """Run a statement on the server after all edits have arrived, and wait until both windows have its version."""
         for window in self.both:
             window.wait_until_saved()
-        [project] = parse_qs(urlsplit(self.ada.page.url).query)["project"]
-        body = {"statements": [{"sql": statement, "params": params}]}
-        status, answer = self.server.request("POST", f"/v1/projects/{project}/sql", body)
-        assert status == 200, answer
+        answer = run_sql(self.server, self.project, statement, *params)
         for window in self.both:
             window.wait_for_version(answer["version"])
         return list(answer["results"][0]["rows"])
@@ -37,6 +34,13 @@ class Team:
     def version(self) -> int:
         self.sql("SELECT 1")
         return self.ada.version
+
+
+def run_sql(server: DemoServer, project: str, statement: str, *params: Any) -> Any:
+    body = {"statements": [{"sql": statement, "params": params}]}
+    status, answer = server.request("POST", f"/v1/projects/{project}/sql", body)
+    assert status == 200, answer
+    return answer
 
 
 def button(window: SiteWindow, name: str) -> Locator:

@@ -1,6 +1,6 @@
 /** Shows drawings, measurements and routes, with their lengths and the handles of their points. */
 import { pathTo, type Unsubscribe } from 'sharelite';
-import { Box3, Vector3 } from 'three';
+import { Box3, type Intersection, Vector3 } from 'three';
 import { Line2 } from 'three/addons/lines/Line2.js';
 import { language, t } from '../language';
 import type { Editor } from '../site/editor';
@@ -13,7 +13,7 @@ import { type Pin, PinLayer } from './pins';
 import { areaVector, curveThrough, Polyline, positionsOf } from './polyline';
 
 /** A label needs a line that is this long on the screen. */
-const MIN_PIXELS = { length: 120, selectedLength: 56, total: 50 };
+const MIN_PIXELS = { length: 220, selectedLength: 56, total: 50 };
 const SAMPLES_PER_POINT = 12;
 /** How much wider a line is for the pointer. */
 const PICK_PIXELS = 10;
@@ -38,9 +38,12 @@ export function showLines(stage: Stage, editor: Editor): Unsubscribe {
     polyline.line.userData.path = path;
     // For the tools, a line is not a surface.
     polyline.line.raycast = (raycaster, hits) => {
+      if (tool.get() !== 'select' || !polyline.line.visible) return;
+      const own: Intersection[] = [];
       raycaster.params.Line2 = { threshold: PICK_PIXELS };
-      if (tool.get() === 'select' && polyline.line.visible)
-        Line2.prototype.raycast.call(polyline.line, raycaster, hits);
+      Line2.prototype.raycast.call(polyline.line, raycaster, own);
+      // It must win against the surface that it lies on.
+      hits.push(...own.map((hit) => ({ ...hit, distance: hit.distance * 0.97 })));
     };
     stage.scene.add(polyline);
     return {

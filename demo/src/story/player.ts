@@ -61,7 +61,7 @@ export class Player {
       }),
       // A shot would cover what the user has just shown, hidden or clipped.
       this.store.subscribe({ sql: VISIBILITY }, (_, { origin }) => {
-        if (origin === 'local' || origin === 'undo') this.stop();
+        if (['local', 'draft', 'undo'].includes(origin)) this.stop();
       }),
       () => this.stop(),
     );

@@ -18,28 +18,32 @@ import { Line2 } from 'three/addons/lines/Line2.js';
 import { LineGeometry } from 'three/addons/lines/LineGeometry.js';
 import { LineMaterial } from 'three/addons/lines/LineMaterial.js';
 import type { Drawing } from '../site/rows';
+import { type Extension, extend } from '../view/shaders';
 
 /** Dash and gap, in widths of the line. */
 const DASHES = { solid: [1, 0], dashed: [4, 3], dotted: [1, 1.6] } as const;
-/** Lines and fills lie on surfaces, and must win against them. */
-const ON_SURFACE = {
-  transparent: true,
-  depthWrite: false,
-  toneMapped: false,
-  polygonOffset: true,
-  polygonOffsetFactor: -2,
-  polygonOffsetUnits: -8,
+const LOOK = { transparent: true, depthWrite: false, toneMapped: false };
+/** Lines and fills count as this much nearer than they are, so that an uneven surface below does not cover them. */
+const NEARER = 0.99;
+const ON_SURFACE: Extension = {
+  name: 'on surface',
+  vertex: {
+    logdepthbuf_vertex: `
+      vec4 nearer = projectionMatrix * vec4(0.0, 0.0, isOrthographic ? mvPosition.z + 1.0 : mvPosition.z * ${NEARER}, 1.0);
+      gl_Position.z = nearer.z / nearer.w * gl_Position.w;`,
+  },
 };
 
 export class Polyline extends Group {
-  readonly line = new Line2(new LineGeometry(), new LineMaterial(ON_SURFACE));
+  readonly line = new Line2(new LineGeometry(), new LineMaterial(LOOK));
   /** The parts of the line that are behind something. */
-  readonly covered = new Line2(this.line.geometry, new LineMaterial({ ...ON_SURFACE, depthFunc: GreaterDepth }));
-  readonly fill = new Mesh(new BufferGeometry(), new MeshBasicMaterial({ ...ON_SURFACE, side: DoubleSide }));
+  readonly covered = new Line2(this.line.geometry, new LineMaterial({ ...LOOK, depthFunc: GreaterDepth }));
+  readonly fill = new Mesh(new BufferGeometry(), new MeshBasicMaterial({ ...LOOK, side: DoubleSide }));
 
   constructor() {
     super();
     this.add(this.fill, this.line, this.covered);
+    for (const { material } of [this.fill, this.line, this.covered]) extend(material, ON_SURFACE);
     this.fill.raycast = this.covered.raycast = () => undefined;
     for (const line of [this.line, this.covered]) {
       line.renderOrder = 1;
