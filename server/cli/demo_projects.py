@@ -121,7 +121,7 @@ def _load(server: RemoteServer, project: DemoProject, folder: Path) -> None:
     client = secrets.token_hex(16)
     for number, commit in enumerate(project.commits, 1):
         changes = [
-            [op, table, key, {**values, "file": reference(values["file"])} if "file" in values else values]
+            (op, table, key, {**values, "file": reference(values["file"])} if "file" in values else values)
             for op, table, key, values in commit.changes
         ]
         status, answer = server.push(id, {"id": [client, number], "changes": changes})
