@@ -52,6 +52,7 @@ export type DraftContent = Pick<DraftState, 'changes' | 'contract'>;
 
 /** What a draft needs from `Drafts`. */
 export interface DraftOwner {
+  readonly host: { readonly closed: boolean };
   readonly open: LocalDraft[];
   readonly changed: Callbacks<[]>;
   begin(scope: readonly string[], options: DraftOptions, parent?: LocalDraft): LocalDraft;
@@ -108,20 +109,25 @@ export class LocalDraft implements Draft {
     return this.state === 'open' && this.drafts.open.includes(this);
   }
 
+  /** Components still render once after their store has closed, and its rows are gone then. */
+  private get hasContent(): boolean {
+    return this.open && !this.drafts.host.closed;
+  }
+
   get changes(): string[] {
-    return this.open ? this.drafts.paths(this) : [];
+    return this.hasContent ? this.drafts.paths(this) : [];
   }
 
   get conflicts(): Conflict[] {
-    return this.open ? this.drafts.conflicts(this) : [];
+    return this.hasContent ? this.drafts.conflicts(this) : [];
   }
 
   get lost(): LostEdit[] {
-    return this.open ? this.drafts.lost(this) : [];
+    return this.hasContent ? this.drafts.lost(this) : [];
   }
 
   get errors(): ValidationError[] {
-    return this.open ? [...this.drafts.errors(this), ...this.invalid.values()] : (this.rejection?.errors ?? []);
+    return this.hasContent ? [...this.drafts.errors(this), ...this.invalid.values()] : (this.rejection?.errors ?? []);
   }
 
   set(path: string, value: Tree): void {

@@ -23,6 +23,14 @@ describe.each(ENGINES)('a draft on $name', (engine) => {
     return { server, store, seen };
   }
 
+  it('can still be read after its store has closed', async () => {
+    const { store } = await setUp();
+    const draft = store.draft();
+    draft.set('annotation/a1/x', 5);
+    store.close();
+    expect([draft.changes, draft.conflicts, draft.lost, draft.errors]).toEqual([[], [], [], []]);
+  });
+
   it('notifies every observer and sends nothing; cancelling restores the state (E1, E2)', async () => {
     const { server, store, seen } = await setUp();
     const before = store.get('annotation');
