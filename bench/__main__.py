@@ -44,7 +44,6 @@ from . import (
     scopes,
     search,
     sequential,
-    size,
     snapshots,
     sql,
     sql_http,
@@ -68,7 +67,7 @@ SECTIONS = {
     "Import and export": (import_export,),
     "Assets": (assets,),
     "Cluster": (cluster, raft),
-    "Browser": (browser, size, demo, device, editor, viewer),
+    "Browser": (browser, demo, device, editor, viewer),
     "Other systems": (etcd, hocuspocus),
 }
 BENCHMARKS = {
@@ -103,11 +102,12 @@ def main() -> int:
     )
     options.add_argument("--uploads", type=int, default=defaults.uploads, help="uploads at once in `assets`")
     options.add_argument("--full", action="store_true", help="a joining node fetches 1 GB instead of 200 MB")
+    options.add_argument("--site", type=Path, metavar="DIR", help="a folder with a COPC point cloud, for `demo`")
     options.add_argument("--write", action="store_true", help="update README.md even after a short or slow run")
     args = options.parse_args()
     requested = {name: getattr(args, name) for name in SIZES}
     with tempfile.TemporaryDirectory(prefix="sharelite-bench-") as folder:
-        bench = Bench(Path(folder), full=args.full, **requested)
+        bench = Bench(Path(folder), full=args.full, site=args.site, **requested)
         before = relative_speed()
         results = run(args.benchmarks or BENCHMARKS, bench)
     speed = min(before, relative_speed())

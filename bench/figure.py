@@ -59,6 +59,8 @@ class Bench:
     uploads: int = 1_000
     #: Whether figures that take minutes run at their full size.
     full: bool = False
+    #: A folder with a large point cloud, which the repository cannot contain.
+    site: Path | None = None
     _directories: int = field(default=0, init=False)
 
     def data(self) -> Path:

@@ -42,6 +42,8 @@ export function showSite(stage: Stage, editor: Editor, hasTools: boolean): Unsub
   });
   // Browser tests check with this that the view follows the data.
   Object.assign(stage.probes, {
+    store: () => editor.store,
+    thumbnail: () => stage.thumbnail(),
     isStill: () => stage.isStill,
     frames: () => stage.viewports.get().map(({ frames }) => frames),
     camera: () => stage.viewports.get()[0]?.camera.position.toArray(),
