@@ -41,7 +41,7 @@ def offices() -> Shapes:
         shapes.box(color, (0, y, z), (7, 2.5, 2.55))
         shapes.box(CONCRETE, (0, y, z + 2.55), (7.1, 2.6, 0.12))
         shapes.box(DARK, (0, y, z + 1.1), (7.06, 1.5, 0.9))
-        for x in (-2, 0, 2):
+        for x in (-2.0, 0.0, 2.0):
             shapes.box(DARK, (x, y, z + 1.1), (1.1, 2.56, 0.9))
     for x, height, color in ((8, 1.2, "#b5533c"), (10.5, 0.8, "#c9a36b"), (13, 1.5, CONCRETE)):
         shapes.box(color, (x, 2, 0), (1.8, 5, height))

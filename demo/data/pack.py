@@ -47,7 +47,7 @@ def riverside(ground: Ground) -> DemoProject:
         commits.append(DemoCommit([("u", "element", [id], {"status": now[id]}) for id in changed], day))
         statuses = now
     defect: Change = ("u", "element", ["S2-wall-S4"], {"status": "defect"})
-    commits.append(DemoCommit([defect, *annotations(ground), *drawings(ground), *storyboard()]))
+    commits.append(DemoCommit([defect, *annotation_rows(ground), *drawings(ground), *storyboard()]))
     return DemoProject("Riverside", "Riverside offices", "河畔办公楼", commits, "riverside.jpg")
 
 
@@ -81,10 +81,11 @@ def layers(ground: Ground) -> Iterator[Change]:
 def storeys(levels: range) -> Iterator[Change]:
     for level in levels:
         yield "i", "storey", [building.storey_id(level)], building.storey_row(level)
-        yield from (("i", "element", [each.id], columns(each.row())) for each in building.elements(level))
+        for each in building.elements(level):
+            yield "i", "element", [each.id], columns(each.row())
 
 
-def annotations(ground: Ground) -> Iterator[Change]:
+def annotation_rows(ground: Ground) -> Iterator[Change]:
     yield row(
         "annotation", "crack", "Crack in the parapet", "窗下墙裂缝", element="S2-wall-S4", position=xyz(6, -9.2, 4.5),
         icon={"shape": "triangle", "color": "#f0616d", "size": 15},
@@ -155,7 +156,7 @@ def row(table: str, key: str | int, name: str, chinese_name: str, **values: Any)
 
 def columns(values: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:
     """Nested objects as columns: `position.x`."""
-    flat = {}
+    flat: dict[str, Any] = {}
     for name, value in values.items():
         flat |= columns(value, f"{prefix}{name}.") if isinstance(value, dict) else {prefix + name: value}
     return flat

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
+from typing import cast
 
 import numpy as np
 import trimesh
@@ -42,7 +43,7 @@ class Shapes:
         for mesh in self._textured:
             scene.add_geometry(mesh, transform=TO_GLTF)
         for color, parts in self._by_color.items():
-            mesh = trimesh.util.concatenate(parts)
+            mesh = cast(trimesh.Trimesh, trimesh.util.concatenate(parts))
             linear = [(channel / 255) ** 2.2 for channel in ImageColor.getrgb(color)]
             material = PBRMaterial(baseColorFactor=[*linear, 1.0], metallicFactor=0, roughnessFactor=0.7)
             mesh.visual = TextureVisuals(material=material)

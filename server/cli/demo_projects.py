@@ -70,7 +70,7 @@ def folder_project(folder: Path) -> DemoProject:
     if not 0 < len(files) <= len(ORDERS):
         found = f"more than {len(ORDERS)}" if files else "none"
         raise CommandFailed(f"--site {folder}: expected files named *{', *'.join(LAYER_KINDS)}; found {found}")
-    if index := next((file for file, _ in files if file.suffix == ".json" and len(file.parts) == 1), None):
+    if index := next((file for file, _ in files if file.suffix in (".json", ".gltf") and len(file.parts) == 1), None):
         raise CommandFailed(f"--site {folder}: move {index} and the files that belong to it into a subfolder")
     changes: list[Change] = [("s", "site", [1], {"name": name})]
     for order, (file, kind) in zip(ORDERS, files, strict=False):

@@ -31,7 +31,8 @@ from .serve import PORT, bind_socket, data_directory_errors
     "--site",
     type=click.Path(path_type=Path, exists=True, file_okay=False),
     metavar="DIR",
-    help="Also make a project of the 3D files in this folder: COPC, Potree 2, glTF, 3D Tiles and JPEG panoramas.",
+    help="Also make a project of the 3D files in this folder: COPC, Potree 2, glTF, 3D Tiles and JPEG panoramas. "
+    "A project that already has the folder's name is kept as it is.",
 )
 @click.option("--port", default=8080, show_default=True, type=PORT, help="The port to listen on; 0 selects a free one.")
 @click.option(
