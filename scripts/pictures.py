@@ -6,31 +6,35 @@ Starts the demo on a new project, acts as two users in a headless browser, takes
 
 from __future__ import annotations
 
-import base64
 import shutil
 import subprocess
 import sys
 import tempfile
 from base64 import b64encode
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import httpx
-from playwright.sync_api import Browser, Page, ViewportSize, sync_playwright
+from playwright.sync_api import Browser, FloatRect, Locator, Page, ViewportSize, sync_playwright
 
 from scripts.browser import FLAGS, find
+from tests.support.demo_server import DemoServer
 from tests.support.project_assets import AssetFiles, ProjectAssets
 from tests.support.sample_files import SITE, landscape
-from tests.support.scene_editor import Scene
-from tests.support.server_process import ROOT, RunningServer
+from tests.support.server_process import ROOT
+from tests.support.site_editor import SiteWindow
 from tests.support.web_console import button, follow, run_sql
 
 PICTURES = ROOT / "demo/pictures"
 ANIMATION = "together"
-COLORS = 128
+THUMBNAILS = "thumbnails"
+POUR = "annotation/pour"
+COLORS = 256
 WIDE = ViewportSize(width=1360, height=820)
 LOW = ViewportSize(width=1100, height=640)
-TIMEOUT = 120_000
+PHONE = ViewportSize(width=375, height=720)
+TIMEOUT = 60_000
 
 
 class Stage:
@@ -40,105 +44,109 @@ class Stage:
         self.browser = browser
         self.url = url
 
-    def enter(self, name: str, size: ViewportSize = WIDE, *, theme: str = "dark", lang: str = "en") -> Scene:
+    def enter(self, name: str, size: ViewportSize = WIDE, *, theme: str = "dark", lang: str = "en") -> SiteWindow:
+        """A user's window on the building site."""
+        return SiteWindow(self.open(f"project=name:Riverside&user={name}&lang={lang}", size, theme))
+
+    def open(self, query: str, size: ViewportSize, theme: str = "dark") -> Page:
         context = self.browser.new_context(viewport=size, reduced_motion="reduce")
         context.set_default_timeout(TIMEOUT)
-        context.add_init_script(f"localStorage.setItem('sharelite-demo-theme', '{theme}')")
+        context.add_init_script(f"localStorage.setItem('sharelite demo theme', '{theme}')")
         page = context.new_page()
-        page.goto(f"{self.url}/demo/?user={name}&lang={lang}")
-        return Scene(page)
+        page.goto(f"{self.url}/demo/?{query}")
+        return page
+
+    def sheet(self, images: list[bytes], height: int) -> Page:
+        """A page with screenshots side by side."""
+        tags = "".join(
+            f'<img height={height} src="data:image/png;base64,{b64encode(each).decode()}">' for each in images
+        )
+        page = self.browser.new_page()
+        page.set_content(
+            f'<body style="margin: 0; display: flex; gap: 10px; width: max-content; background: #888">{tags}'
+        )
+        page.set_viewport_size({"width": page.evaluate("document.body.offsetWidth"), "height": height})
+        return page
 
     def leave(self) -> None:
         for context in self.browser.contexts:
             context.close()
 
 
-def city(scene: Scene, name: str) -> str:
-    """Select a city with the search. Returns its id."""
-    scene.find("search").fill(name)
-    found = scene.find("cities").locator("button", has_text=name).first
-    found.click()
-    test_id = found.get_attribute("data-testid")
-    assert test_id
-    scene.find("search").fill("")
-    scene.wait("() => window.__scene.still")
-    return test_id.removeprefix("city:")
+def select(window: SiteWindow, path: str) -> None:
+    window.page.locator(f'[data-row="{path}"]').click()
+    window.wait_until_still()
 
 
-def globe(stage: Stage) -> Page:
-    ada = stage.enter("Ada")
-    mira = stage.enter("Mira")
-    mira.page.mouse.move(760, 470)
-    ada.wait("() => window.__scene.others().some((other) => other.at)")
+def slider(page: Page, path: str) -> Locator:
+    return page.locator(f'[data-path="{path}"]').get_by_role("slider")
+
+
+def sites(stage: Stage) -> Page:
+    page = stage.open("lang=en", ViewportSize(width=1100, height=480))
+    page.wait_for_function("() => document.images.length > 1 && [...document.images].every((each) => each.complete)")
+    return page
+
+
+def site(stage: Stage, lang: str = "en", theme: str = "dark") -> Page:
+    """Ada has changed an annotation in a draft, while Mira has selected the crane."""
+    ada = stage.enter("Ada", lang=lang, theme=theme)
+    mira = stage.enter("Mira", LOW)
+    select(mira, "layer/offices")
+    mira.page.mouse.move(*mira.probe("onPage", -8, -22, 0))
+    select(ada, POUR)
+    slider(ada.page, f"{POUR}/icon/size").fill("22")
+    ada.page.locator(f'[data-path="{POUR}/icon/shape"] select').select_option(index=4)
+    ada.page.locator(f'[data-path="{POUR}/position"]').evaluate("(row) => row.scrollIntoView()")
+    ada.wait_until_still()
     return ada.page
 
 
-def session(stage: Stage) -> Page:
-    ada = stage.enter("Ada")
-    mira = stage.enter("Mira")
-    for scene in (ada, mira):
-        city(scene, "Istanbul")
-    ada.find("edit").click()
-    ada.find("select:icon.shape").select_option("pin")
-    ada.slide("icon.size", 34)
-    ada.find("color:icon.color").fill("#f4d35e")
-    mira.find("slider:icon.rotation").focus()
-    ada.find("field:icon.rotation").get_by_test_id("here").wait_for()
-    ada.page.mouse.move(640, 560)
-    return ada.page
-
-
-def several(stage: Stage) -> Page:
-    ada = stage.enter("Ada", theme="light", lang="zh")
-    keyboard = ada.page.keyboard
-    mouse = ada.page.mouse
-    keyboard.down("Shift")
-    mouse.move(440, 460)
-    mouse.down()
-    mouse.move(600, 550, steps=4)
-    mouse.up()
-    keyboard.up("Shift")
-    mouse.move(640, 790)
-    return ada.page
+def views(stage: Stage) -> Page:
+    """Two views, and the panel in its own window, in the middle of a draft."""
+    ada = stage.enter("Ada", theme="light")
+    select(ada, POUR)
+    with ada.page.expect_popup() as opened:
+        button(ada.page, "Open in its own window").click()
+    panel = opened.value
+    panel.set_viewport_size({"width": 360, "height": WIDE["height"]})
+    button(ada.page, "Plan view").click()
+    slider(panel, f"{POUR}/icon/size").fill("40")
+    ada.wait("() => __site.annotation('pour', 1)?.icon.size === 40")
+    ada.wait_until_still()
+    return stage.sheet([ada.page.screenshot(), panel.screenshot()], 680)
 
 
 def past(stage: Stage) -> Page:
-    ada = stage.enter("Ada", theme="light")
-    city(ada, "Istanbul")
-    ada.slide("icon.size", 44)
-    ada.find("color:icon.color").fill("#2f6fdf")
-    ada.wait_until_saved()
-    ada.page.keyboard.press("Control+h")
-    ada.find("version-name").fill("Before the review")
-    ada.page.keyboard.press("Enter")
-    named = ada.find("versions").get_by_role("button", name="Before the review")
-    named.wait_for()
-    ada.slide("icon.size", 12)
-    ada.wait_until_saved()
-    named.click()
-    ada.find("changes").locator("li").first.wait_for()
-    ada.page.mouse.move(640, 700)
+    ada = stage.enter("Ada")
+    button(ada.page, "Versions").click()
+    ada.find("versions").get_by_role("button", name="2026-10-30").click()
+    ada.find("past").wait_for()
+    ada.find("versions").get_by_text("Status").first.wait_for()
+    ada.wait_until_still()
     return ada.page
 
 
-def day(stage: Stage) -> Page:
-    ada = stage.enter("Ada", LOW, theme="light")
-    ada.select("route:silk")
-    return ada.page
+def phones(stage: Stage) -> Page:
+    """The view, the panel and the report on a phone, in Chinese."""
+    ada = stage.enter("Ada", PHONE, theme="light", lang="zh")
+    images = [ada.page.screenshot()]
+    ada.page.locator(f'.marker [data-path="{POUR}"]').first.click()
+    button(ada.page, "属性").click()
+    ada.wait_until_still()
+    images.append(ada.page.screenshot())
+    button(ada.page, "更多").click()
+    ada.page.get_by_text("报表", exact=True).filter(visible=True).click()
+    ada.page.get_by_role("dialog").get_by_role("table").first.wait_for()
+    return stage.sheet([*images, ada.page.screenshot()], PHONE["height"])
 
 
-def panel(stage: Stage) -> Page:
-    ada = stage.enter("Ada", LOW)
-    city(ada, "Istanbul")
-    return panel_of(ada)
-
-
-def panel_of(scene: Scene) -> Page:
-    with scene.page.expect_popup() as opened:
-        scene.find("own-window").click()
-    opened.value.set_viewport_size({"width": 380, "height": 640})
-    opened.value.get_by_test_id("form").wait_for()
-    return opened.value
+def save_thumbnails(stage: Stage) -> None:
+    """The pictures that the demo's projects have until they are edited. `make install` then packs them."""
+    for name in ("Riverside", "Taller"):
+        page = SiteWindow(stage.open(f"project=name:{name}", WIDE, "light")).page
+        image = page.evaluate("async () => [...await (await __site.thumbnail()).bytes()]")
+        (ROOT / f"demo/data/files/{name.lower()}.jpg").write_bytes(bytes(image))
 
 
 def console(stage: Stage) -> Page:
@@ -191,38 +199,16 @@ def console_files(stage: Stage) -> Page:
     return page
 
 
-def windows(stage: Stage) -> Page:
-    """Three windows of Ada, who has changed an icon in a draft, above two windows of Mira."""
-    ada = stage.enter("Ada", LOW)
-    mira = stage.enter("Mira", LOW, theme="light", lang="zh")
-    for scene in (ada, mira):
-        istanbul = city(scene, "Istanbul")
-    pages = [ada.page, panel_of(ada), ada.page.context.new_page(), mira.page, panel_of(mira)]
-    pages[2].goto(ada.page.url)
-    second = Scene(pages[2])
-    pages[1].get_by_test_id("edit").click()
-    pages[1].get_by_test_id("slider:icon.size").fill("48")
-    for scene in (ada, second):
-        scene.shows(istanbul, "size", 48)
-    mira.find("field:icon.size").get_by_test_id("here").wait_for()
-    images = [f'<img height=400 src="data:image/png;base64,{b64encode(page.screenshot()).decode()}">' for page in pages]
-    sheet = stage.browser.new_page(viewport={"width": 1648, "height": 824})
-    style = "display: flex; flex-wrap: wrap; gap: 8px; justify-content: center; background: #888"
-    sheet.set_content(f'<!doctype html><body style="{style}">{"".join(images)}')
-    return sheet
-
-
 SCREENSHOTS: dict[str, Callable[[Stage], Page]] = {
-    "globe": globe,
-    "session": session,
-    "several": several,
+    "sites": sites,
+    "site": site,
+    "site.zh": partial(site, lang="zh", theme="light"),
+    "views": views,
     "past": past,
-    "day": day,
-    "panel": panel,
+    "phones": phones,
     "console": console,
     "console-history": console_history,
     "console-files": console_files,
-    "windows": windows,
 }
 
 
@@ -237,36 +223,41 @@ def save_screenshot(page: Page, path: Path) -> None:
 
 def animate(stage: Stage, folder: Path) -> None:
     """Two windows side by side, with one frame for each edit. Without a GPU, a video would stutter."""
-    size = ViewportSize(width=1100, height=620)
-    ada = stage.enter("Ada", size)
-    mira = stage.enter("Mira", size, theme="light", lang="zh")
-    for scene in (ada, mira):
-        city(scene, "Istanbul")
-        scene.find("slider:icon.size").evaluate("(slider) => slider.scrollIntoView({ block: 'center' })")
-    both = stage.browser.new_page(viewport={"width": 1210, "height": 410})
-    edits = [
-        *((ada, "slider:icon.size", str(value)) for value in (16, 36, 56, 76, 96)),
-        *((mira, "color:icon.color", color) for color in ("#f4d35e", "#2f6fdf")),
-        *((mira, "slider:icon.size", str(value)) for value in (70, 44)),
-    ]
+    ada = stage.enter("Ada", LOW)
+    mira = stage.enter("Mira", LOW, theme="light", lang="zh")
     frames: list[str] = []
-    for number, (editor, field, value) in enumerate(edits):
-        editor.find(field).fill(value)
-        editor.wait_until_saved()
-        html = '<body style="margin: 0; display: flex; gap: 10px; background: #888">'
-        for scene in (ada, mira):
-            scene.wait_for_version(editor.version)
-            image = base64.b64encode(scene.page.screenshot(clip={"x": 280, "y": 60, "width": 820, "height": 560}))
-            html += f'<img width="600" height="410" src="data:image/png;base64,{image.decode()}">'
-        both.set_content(html)
-        both.screenshot(path=folder / f"{number}.png")
-        frames += ["-d", "900" if field.startswith("color") else "400", str(folder / f"{number}.png")]
+
+    def add_frame(milliseconds: int) -> None:
+        for window in (ada, mira):
+            window.wait_until_still()
+        view = ada.find("viewport").bounding_box()
+        assert view
+        clip = FloatRect(x=view["x"], y=view["y"], width=LOW["width"] - view["x"], height=view["height"])
+        page = stage.sheet([window.page.screenshot(clip=clip) for window in (ada, mira)], 360)
+        page.screenshot(path=(path := folder / f"{len(frames)}.png"))
+        page.close()
+        frames.extend(["-d", str(milliseconds), str(path)])
+
+    def edit(window: SiteWindow, path: str, value: object, milliseconds: int) -> None:
+        window.page.evaluate("([path, value]) => __site.store().set(path, value).confirmed", [path, value])
+        for each in (ada, mira):
+            each.wait_for_version(window.version)
+        add_frame(milliseconds)
+
+    select(ada, "layer/crane")
+    select(mira, "site")
+    add_frame(700)
+    for degrees in (-55, -80, -105, -130):
+        edit(ada, "layer/crane/rotation/z", degrees, 350)
+    edit(mira, "site/colorBy", "status", 1200)
+    for degrees in (190, 230):
+        edit(mira, "site/sun/azimuth", degrees, 600)
     output = str(PICTURES / f"{ANIMATION}.webp")
     subprocess.run(["img2webp", "-min_size", "-lossy", "-q", "88", *frames, "-o", output], check=True)
 
 
 def main() -> None:
-    known = [*SCREENSHOTS, ANIMATION]
+    known = [THUMBNAILS, *SCREENSHOTS, ANIMATION]
     names = sys.argv[1:] or known
     unknown = [name for name in names if name not in known]
     if unknown:
@@ -274,12 +265,14 @@ def main() -> None:
     browser = find()
     if not (shutil.which("pngquant") and shutil.which("img2webp") and browser):
         sys.exit("needs pngquant, img2webp (Debian: apt install pngquant webp) and a browser (scripts/browser.py)")
-    with tempfile.TemporaryDirectory() as folder, RunningServer(Path(folder) / "data", command="demo") as server:
+    with tempfile.TemporaryDirectory() as folder, DemoServer(Path(folder) / "data") as server:
         with sync_playwright() as playwright:
             stage = Stage(playwright.chromium.launch(executable_path=browser, args=list(FLAGS)), server.url)
             for name in names:
                 if name == ANIMATION:
                     animate(stage, Path(folder))
+                elif name == THUMBNAILS:
+                    save_thumbnails(stage)
                 else:
                     pictures = ROOT / "docs/pictures" if name.startswith("console") else PICTURES
                     save_screenshot(SCREENSHOTS[name](stage), pictures / f"{name}.png")
