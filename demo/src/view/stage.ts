@@ -18,6 +18,9 @@ export type Load =
 
 type ViewportFeature = (viewport: Viewport) => Unsubscribe;
 
+/** What arrives while more is loading is drawn in batches, because each frame also redraws the shadows. */
+const BATCH_MS = 1000;
+
 export class Stage {
   readonly scene = new Scene();
   readonly clipping = new Clipping();
@@ -42,11 +45,19 @@ export class Stage {
   private readonly features = new Map<ViewportFeature, Map<Viewport, Unsubscribe>>();
   private request = 0;
   private lastFrame: number | undefined;
+  private batch: ReturnType<typeof setTimeout> | undefined;
+
+  constructor() {
+    this.loads.watch(() => this.batch !== undefined && this.invalidateLoaded());
+  }
 
   /** Whether all is loaded and drawn, and nothing moves. */
   get isStill(): boolean {
-    const isLoading = [...this.loads.get().values()].some(({ state }) => state === 'opening' || state === 'streaming');
-    return this.request === 0 && !isLoading;
+    return this.request === 0 && !this.isLoading;
+  }
+
+  private get isLoading(): boolean {
+    return [...this.loads.get().values()].some(({ state }) => state === 'opening' || state === 'streaming');
   }
 
   /** Asks for a frame in all viewports. */
@@ -56,9 +67,17 @@ export class Stage {
 
   /** Like `invalidate`, after a change to something that casts shadows. */
   readonly invalidateShadows = (): void => {
+    clearTimeout(this.batch);
+    this.batch = undefined;
     for (const { renderer } of this.viewports.get()) renderer.shadowMap.needsUpdate = true;
     this.invalidate();
   };
+
+  /** Like `invalidateShadows`, after a file or a tile has arrived. */
+  invalidateLoaded(): void {
+    if (this.isLoading) this.batch ??= setTimeout(this.invalidateShadows, BATCH_MS);
+    else this.invalidateShadows();
+  }
 
   /** Calls `animations` and `beforeDraw`, and draws the viewports that need it. */
   readonly requestFrame = (): void => {

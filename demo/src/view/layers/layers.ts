@@ -13,6 +13,8 @@ import { LayerFiles } from './layerFiles';
 export interface Content {
   object: Object3D;
   bounds: Box3;
+  /** It requests its parts in the next frame, and reports their progress. */
+  isStreamed?: boolean;
   /** Applies the look that the row asks for. */
   update(layer: Layer): void;
   dispose(): void;
@@ -125,8 +127,11 @@ class LayerView implements RowView<Layer> {
         if (files.signal.aborted) return content.dispose();
         this.content = content;
         this.group.add(content.object);
-        this.update(this.row);
-        if (this.stage.loads.get().get(this.path)?.state === 'opening') report(undefined);
+        content.update(this.row);
+        this.stage.invalidateLoaded();
+        this.stage.requestFrame();
+        if (this.stage.loads.get().get(this.path)?.state === 'opening')
+          report(content.isStreamed ? { state: 'streaming', progress: 0 } : undefined);
       } catch (error) {
         isOpen = false;
         report({ state: 'failed', error });

@@ -16,8 +16,6 @@ import { PointStyle } from './points';
 const POINT_GAP = 1 / 250;
 /** The resolution that the level of detail is chosen for, so that a large screen reads no more than a small one. */
 const HEIGHT = 800;
-/** While tiles arrive, they are drawn in batches, because each frame also redraws the shadows. */
-const REDRAW_MS = 1000;
 
 export const openTiles: Opener = async (stage, files, report) => {
   const tiles = new TilesRenderer(files.url);
@@ -42,16 +40,13 @@ export const openTiles: Opener = async (stage, files, report) => {
     setOpacity(scene, layer?.opacity ?? 1);
   });
   tiles.addEventListener('needs-update', stage.requestFrame);
-  let changedAt: number | undefined;
-  tiles.addEventListener('tile-visibility-change', () => {
-    changedAt ??= performance.now();
-  });
+  tiles.addEventListener('tile-visibility-change', () => stage.invalidateLoaded());
   tiles.addEventListener('load-error', ({ error }) => {
     failure = error;
     stage.requestFrame();
   });
 
-  let lastProgress = 1;
+  let lastProgress: number | undefined;
   const stream = (): void => {
     if (!layer) return;
     if (tiles.group.parent?.visible) {
@@ -60,10 +55,6 @@ export const openTiles: Opener = async (stage, files, report) => {
       tiles.update();
       const errors = [...tiles.visibleTiles].map(({ geometricError }) => geometricError);
       style.spacing = errors.length > 0 ? Math.min(...errors) * layer.scale : 0;
-    }
-    if (changedAt !== undefined && (tiles.loadProgress === 1 || performance.now() - changedAt > REDRAW_MS)) {
-      changedAt = undefined;
-      stage.invalidateShadows();
     }
     const progress = failure ? -1 : tiles.loadProgress;
     if (progress === lastProgress) return;
@@ -79,6 +70,7 @@ export const openTiles: Opener = async (stage, files, report) => {
   addEventListener('online', retry, { signal: files.signal });
 
   return {
+    isStreamed: true,
     object: tiles.group,
     bounds,
     update(row) {
