@@ -25,7 +25,7 @@ import { ReferenceInput } from './reference-input.js';
 import { setValue } from './rows.js';
 import { InputError, useGesture, useTyping, type InputProps } from './use-gesture.js';
 
-// Loaded on demand, so that a page without such properties needs neither the code for assets nor the package yjs.
+// Loaded on demand, so that a page without such properties downloads neither the code for assets nor Yjs.
 const FileInput = lazy(() => import('./file-input.js'));
 const SharedTextInput = lazy(() => import('./shared-text-input.js'));
 

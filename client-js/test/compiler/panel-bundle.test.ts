@@ -1,12 +1,13 @@
-/** Shared text is optional, also for a page with the property panel. */
+/** What a page with the property panel must install, and what it loads at its start. */
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { build, type Rolldown } from 'vite';
+import { build, createLogger, type Rolldown } from 'vite';
 import { expect, it, onTestFinished } from 'vitest';
+import manifest from '../../package.json' with { type: 'json' };
 
-it('builds without yjs, and loads shared text and file fields on demand (G28)', async () => {
+it('builds without warnings, and loads shared text and file fields on demand (G28)', async () => {
   const root = mkdtempSync(join(tmpdir(), 'sharelite-panel-'));
   onTestFinished(() => rmSync(root, { recursive: true }));
   const modules = join(root, 'node_modules');
@@ -14,7 +15,8 @@ it('builds without yjs, and loads shared text and file fields on demand (G28)', 
   for (const name of ['dist', 'package.json'])
     cpSync(join(import.meta.dirname, '../..', name), join(modules, 'sharelite', name), { recursive: true });
   const installed = dirname(dirname(createRequire(import.meta.url).resolve('react/package.json')));
-  for (const name of ['react', 'react-dom', '@noble', '@sqlite.org', 're2js', 'sql.js'])
+  const automatic = Object.keys(manifest.peerDependencies).filter((name) => !(name in manifest.peerDependenciesMeta));
+  for (const name of ['react', 'react-dom', '@noble', '@sqlite.org', 're2js', 'sql.js', ...automatic])
     symlinkSync(join(installed, name), join(modules, name), 'junction');
   writeFileSync(join(root, 'index.html'), '<script type="module" src="./main.js"></script>');
   writeFileSync(
@@ -22,8 +24,18 @@ it('builds without yjs, and loads shared text and file fields on demand (G28)', 
     "import { mountPropertyPanel } from 'sharelite/panel'; window.mount = mountPropertyPanel;",
   );
 
-  const built = await build({ root, configFile: false, logLevel: 'silent', build: { write: false, minify: false } });
+  const warnings: string[] = [];
+  const customLogger = { ...createLogger('silent'), warn: (message: string) => void warnings.push(message) };
 
+  const built = await build({
+    root,
+    configFile: false,
+    logLevel: 'warn',
+    customLogger,
+    build: { write: false, minify: false, chunkSizeWarningLimit: Infinity },
+  });
+
+  expect(warnings).toEqual([]);
   const chunks = new Map(
     (built as Rolldown.RolldownOutput).output.flatMap((file) => (file.type === 'chunk' ? [[file.fileName, file]] : [])),
   );
