@@ -152,7 +152,9 @@ FORM_KEYWORDS: Keywords = {
         '"size": {"type": "number", "title": "Size", "x-i18n": {"de": {"title": "Größe"}}}',
         "By language, replacements for `title`, `description`, `x-label` and `x-unit`. Also in a choice of `oneOf`.",
     ),
-    "x-unit": Keyword('"size": {"type": "number", "x-unit": "m"}', "The unit that is shown beside a number."),
+    "x-unit": Keyword(
+        '"size": {"type": "number", "x-unit": "m"}', "The unit that is shown beside a number or a vector."
+    ),
     "x-step": Keyword(
         '"size": {"type": "number", "x-step": 0.1}',
         "The step of sliders and arrow keys. Unlike with `multipleOf`, values in between are valid.",

@@ -98,7 +98,7 @@ function coordinate(node: FieldNode, vector: FieldNode): FormilySchema {
     'x-decorator': 'FormItem',
     'x-decorator-props': { feedbackLayout: 'terse', style: { marginBottom: 0 } },
     'x-component': 'NumberPicker',
-    'x-component-props': { ...numberProps(node), ...label, controls: false },
+    'x-component-props': { ...defined({ suffix: unitOf(vector) }), ...numberProps(node), ...label, controls: false },
   };
 }
 

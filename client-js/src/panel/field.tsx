@@ -41,7 +41,7 @@ export const Field = memo(function Field({
   const resettable = properties.filter((_, at) => states[at]!.changed && !states[at]!.readOnly);
   const canReset = resettable.length > 0 && properties[0]!.input !== 'sharedText';
   const errors = states.flatMap((state) => state.errors);
-  const unit = isVector || part.input === 'numbers' ? unitOf(properties[0]!.node) : undefined;
+  const unit = isVector || part.input === 'numbers' ? (unitOf(node) ?? unitOf(properties[0]!.node)) : undefined;
   // Browsers report no blur for an element that is removed.
   useEffect(() => () => void (isWithin(session.focused ?? '', path) && session.focus(undefined)), [session, path]);
 

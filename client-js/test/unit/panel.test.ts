@@ -431,6 +431,15 @@ it('discards typing and resolves conflicts for many rows at once (G22)', async (
   expect(notified.mock.calls.length).toBeLessThan(ids.length / 2);
 });
 
+it.each([
+  ['the vector', { ...SIGN.position, 'x-unit': 'mm' }],
+  ['its components', { type: 'object', properties: { x: { ...NUMBER, 'x-unit': 'mm' }, y: NUMBER } }],
+])('shows the unit of %s beside the title', async (_, position) => {
+  await connect(contractWith({ ...SIGN, position }));
+  await mount();
+  expect(textsOf('[data-path="sign/a/position"] .sl-title .sl-hint')).toEqual(['mm']);
+});
+
 it('follows the rights of a role in all selected rows (G23)', async () => {
   const rule = { read: [[]], selected: [[]], write: [[{ column: 'name', in: ['Exit'] }]], change: ['icon.size'] };
   await connect(contractWith(SIGN), ROWS, { role: 'painter', rules: { sign: rule } });
