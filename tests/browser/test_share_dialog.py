@@ -48,11 +48,11 @@ def ada(server: ServerThread) -> Caller:
     return Caller(server, ADA)
 
 
-def open_dialog(page: Page, script: str, project: str, token: str = ADA, language: str = "en") -> None:
+def open_dialog(page: Page, script: str, project: str, token: str = ADA, language: str = "en", **props: object) -> None:
     page.set_content(HTML.format(language=language))
     page.add_script_tag(content=script, type="module")
     page.wait_for_function("() => window.showPage")
-    page.evaluate("([project, token]) => showPage(project, token)", [project, token])
+    page.evaluate("(options) => showPage(...options)", [project, token, props])
     page.get_by_role("button", name="Share").press("Enter")
 
 
@@ -88,6 +88,19 @@ def test_an_owner_shares_with_members_links_and_everyone(ada: Caller, script: st
     page.get_by_role("checkbox", name="Public").press("Space")
     expect(page.get_by_role("checkbox", name="Public")).to_be_checked()
     assert Caller(ada.server, None).status("GET", f"projects/{project}") == 200
+
+
+def test_a_page_chooses_and_names_the_role_of_guests(ada: Caller, script: str, open_window: Open) -> None:  # G11
+    project = ada.create("acme", title="Harbour", contract=SITE)
+    page = open_window(f"{ada.server.url}/healthz")
+    open_dialog(page, script, project, guestRole="guest", roleTitles={"guest": "Visitor"})
+
+    page.get_by_role("button", name="Create link").click()
+    expect(page.get_by_role("region", name="Links")).to_contain_text("Visitor · No expiry")
+    link = page.get_by_label("New link", exact=True).input_value().partition("#link=")[2]
+    page.get_by_role("checkbox", name="Public").click()
+    expect(page.get_by_role("checkbox", name="Public")).to_be_checked()
+    assert [Caller(ada.server, user).do("GET", f"projects/{project}")["role"] for user in (link, None)] == ["guest"] * 2
 
 
 def test_an_owner_grants_roles_of_the_contract(ada: Caller, script: str, open_window: Open) -> None:  # G11

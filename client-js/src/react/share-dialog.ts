@@ -39,6 +39,10 @@ export interface ShareDialogProps extends HTMLAttributes<HTMLDialogElement> {
    * Without it, the owner types the id of the user.
    */
   findUser?(text: string): Promise<{ user: string; name?: string } | undefined>;
+  /** The role that is chosen at first for a link or for making the project public. Default: `reader`, which sees all. */
+  guestRole?: string;
+  /** What to call the roles of the contract, such as `{ guest: 'Guest' }`. Default: their names. */
+  roleTitles?: Readonly<Record<string, string>>;
   /** Default: the language of the page (`<html lang>`), if it is Chinese, or else English. */
   language?: 'en' | 'zh';
 }
@@ -48,6 +52,8 @@ interface Sharing {
   project: string;
   linkUrl: NonNullable<ShareDialogProps['linkUrl']>;
   findUser: ShareDialogProps['findUser'];
+  guestRole: string;
+  roleTitles: ShareDialogProps['roleTitles'];
   texts: ShareTexts;
 }
 
@@ -77,6 +83,8 @@ export function ShareDialog({
   onClose,
   linkUrl = defaultLinkUrl,
   findUser,
+  guestRole = 'reader',
+  roleTitles,
   language,
   className = '',
   nonce,
@@ -88,7 +96,7 @@ export function ShareDialog({
     if (!open) dialog.current?.close();
     else if (!dialog.current?.open) dialog.current?.showModal();
   }, [open]);
-  const sharing = { projects, project, linkUrl, findUser, texts: isChinese(language) ? zh : en };
+  const sharing = { projects, project, linkUrl, findUser, guestRole, roleTitles, texts: isChinese(language) ? zh : en };
   const closed = (event: SyntheticEvent): void => {
     // React passes this event on to a dialog around this one.
     event.stopPropagation();
@@ -114,7 +122,7 @@ function Content({ sharing, titleId, close }: { sharing: Sharing; titleId: strin
   const { value, state } = useLoaded(useCallback(() => loadProject(projects, id), [projects, id]));
   const [project, me, defined] = value ?? [];
   const hasFailed = defined instanceof Error;
-  const roles = new ShareRoles(hasFailed ? undefined : defined, texts);
+  const roles = new ShareRoles(hasFailed ? undefined : defined, texts, sharing.roleTitles);
   const message = project === undefined ? texts.loading : texts.ownersOnly;
   return h(
     Fragment,
@@ -274,10 +282,10 @@ function MemberSection({
 }
 
 function LinkSection({ sharing, links }: { sharing: OwnerSharing; links: LinkList }): ReactElement {
-  const { linkUrl, texts, roles } = sharing;
+  const { linkUrl, guestRole, texts, roles } = sharing;
   const actions = useActions(texts);
   const section = useRef<HTMLElement>(null);
-  const [choice, setChoice] = useState(choiceOf('reader'));
+  const [choice, setChoice] = useState(choiceOf(guestRole));
   const [days, setDays] = useState(0);
   const [created, setCreated] = useState<{ id: string; url: string }>();
 
@@ -313,7 +321,9 @@ function LinkSection({ sharing, links }: { sharing: OwnerSharing; links: LinkLis
     h(
       'form',
       { onSubmit: actions.onSubmit(create) },
-      select(texts.newLinkRole, roles.names(LINK_ROLES), roles.label, choice.role, (role) => setChoice(choiceOf(role))),
+      select(texts.newLinkRole, roles.names(LINK_ROLES, choice.role), roles.label, choice.role, (role) =>
+        setChoice(choiceOf(role)),
+      ),
       select(texts.expiry, LINK_DAYS, texts.lifetime, days, setDays),
       roles.inputs(choice, setChoice),
       h('button', { 'aria-disabled': actions.isBusy }, texts.createLink),
@@ -363,7 +373,7 @@ function PublicSection({ sharing, initial }: { sharing: OwnerSharing; initial: P
   const { projects, project, texts, roles } = sharing;
   const actions = useActions(texts);
   const [isPublic, setPublic] = useState(initial !== false);
-  const [role, setRole] = useState(typeof initial === 'string' ? initial : 'reader');
+  const [role, setRole] = useState(initial === true ? 'reader' : initial || sharing.guestRole);
   const save = (isOn: boolean, chosen: string): void =>
     actions.run(async () => {
       await projects.update(project, { public: isOn && (chosen === 'reader' || chosen) });
@@ -373,7 +383,7 @@ function PublicSection({ sharing, initial }: { sharing: OwnerSharing; initial: P
   const choose = (chosen: string): void => (isPublic ? save(true, chosen) : setRole(chosen));
   const names = roles.names(['reader'], role).filter((name) => name === role || roles.parameters(name).length === 0);
   const id = useId();
-  const hint = role === 'reader' ? texts.publicHint : texts.publicRoleHint(role);
+  const hint = role === 'reader' ? texts.publicHint : texts.publicRoleHint(roles.label(role));
   return h(
     'section',
     null,

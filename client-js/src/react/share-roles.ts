@@ -21,6 +21,7 @@ export class ShareRoles {
   constructor(
     private readonly defined: readonly ContractRole[] | undefined,
     private readonly texts: ShareTexts,
+    private readonly titles: Readonly<Record<string, string>> = {},
   ) {}
 
   /** The names to offer. They include `current`, even if it cannot be granted any more. */
@@ -32,7 +33,8 @@ export class ShareRoles {
   readonly label = (name: string): string => {
     const { roles, unknownRole } = this.texts;
     if (Object.hasOwn(roles, name)) return roles[name as keyof typeof roles];
-    return this.defined?.every((role) => role.name !== name) ? unknownRole(name) : name;
+    if (this.defined?.every((role) => role.name !== name)) return unknownRole(name);
+    return Object.hasOwn(this.titles, name) ? this.titles[name]! : name;
   };
 
   parameters(role: string): readonly RoleParameter[] {

@@ -12,7 +12,7 @@ function Page(props) {
   ];
 }
 
-window.showPage = (project, token) => {
-  const page = h(Page, { projects: createProjects({ token }), project });
+window.showPage = (project, token, props) => {
+  const page = h(Page, { projects: createProjects({ token }), project, ...props });
   createRoot(document.querySelector('main')).render(h(StrictMode, null, page));
 };
