@@ -8,6 +8,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { dirname } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { Connect } from 'vite';
+import { SetupError } from './setup-error.js';
 
 /** A sample user of the development login. These are the claims of their token. */
 export interface DevUser {
@@ -23,6 +24,7 @@ export type SignToken = (claims: object, seconds: number) => string;
 
 export const LOGIN_PATH = '/dev-login';
 const TOKEN_SECONDS = 3600;
+const WORKSPACE_NAME = /^[a-z0-9_-]{1,64}$/;
 const LOOPBACK_HOST = /^(localhost|127\.0\.0\.1|\[::1\])(:\d+)?$/;
 
 /** Signs tokens with the secret in a key file of the server. Creates the file if there is none. */
@@ -42,6 +44,14 @@ export function tokenSigner(keyFile: string): SignToken {
 
 /** The handler for the paths below `LOGIN_PATH`. */
 export function devLogin(users: readonly DevUser[], sign: SignToken): Connect.NextHandleFunction {
+  // The server would only refuse the user's token, without the reason.
+  for (const { sub, workspaces } of users)
+    for (const name of Object.keys(workspaces))
+      if (!WORKSPACE_NAME.test(name))
+        throw new SetupError(
+          `The sample user '${sub}' has the workspace '${name}'. Use 1 to 64 lowercase letters, digits, '-' and '_'.`,
+        );
+
   async function answer(request: IncomingMessage, response: ServerResponse): Promise<unknown> {
     const send = (status: number, type: string, body: string): unknown =>
       response.writeHead(status, { 'content-type': `${type}; charset=utf-8`, 'cache-control': 'no-store' }).end(body);

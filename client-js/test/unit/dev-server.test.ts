@@ -10,7 +10,7 @@ import { inspect } from 'node:util';
 import { build, createServer, type InlineConfig } from 'vite';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
 import { devLogin, tokenSigner } from '../../src/tools/dev-login.js';
-import { shareliteServer, shareliteTypes } from '../../src/tools/vite.js';
+import { shareliteServer, shareliteTypes, type DevUser } from '../../src/tools/vite.js';
 
 const root = mkdtempSync(join(tmpdir(), 'sharelite-'));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -18,12 +18,13 @@ afterEach(() => vi.unstubAllEnvs());
 
 describe('a start that fails', () => {
   const config: InlineConfig = { root, configFile: false, logLevel: 'silent' };
-  const serve = (wheel: string, host?: string): Promise<unknown> =>
+  const serve = (wheel: string, host?: string, users?: DevUser[]): Promise<unknown> =>
     createServer({
       ...config,
       server: { host },
-      plugins: [shareliteServer({ wheel, contracts: '.' })],
+      plugins: [shareliteServer({ wheel, contracts: '.', users })],
     } as InlineConfig);
+  const misnamed = { sub: 'ada', name: 'Ada', workspaces: { 'Acme Ltd': 'owner' } };
   writeFileSync(join(root, 'server.whl'), '');
   writeFileSync(join(root, 'bad.schema.json'), '{');
 
@@ -31,6 +32,7 @@ describe('a start that fails', () => {
     ['wheel is missing', () => serve('missing.whl')],
     ['Remove --host', () => serve('server.whl', '0.0.0.0')],
     ['needs Python 3.11', () => serve('server.whl')],
+    ["the workspace 'Acme Ltd'", () => serve('server.whl', undefined, [misnamed])],
     ['bad.schema.json', () => build({ ...config, plugins: [shareliteTypes({ contracts: '.', output: 'types' })] })],
   ])('says "%s" without a stack trace', async (message, start) => {
     vi.stubEnv('PATH', root);
