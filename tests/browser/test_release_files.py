@@ -290,17 +290,20 @@ def test_two_customers_and_a_guest_use_the_scene_editor(scene_editor: Path, tmp_
         li = three.log_in(ben, "李白")
         expect(li.get_by_role("heading", level=2)).to_have_text(["globex"])
         li.goto(ada.url)
-        expect(li.get_by_role("alert")).to_contain_text("does not exist")
+        expect(li.get_by_role("alert")).to_contain_text("does not exist, or you have no access")
         li.close()
 
+        three.select(ada, "Cabin")
+        ada.get_by_role("spinbutton", name="Cost").fill("900")
+        three.button(ada, "OK").click()
         guest = open_window("about:blank")
         with guest.expect_response("**/red%20brick.png"):
             guest.goto(three.create_link(ada))
         three.select(guest, "Cabin")
         expect(three.position_x(guest)).not_to_be_editable()
+        expect(guest.get_by_role("spinbutton", name="Cost")).to_have_count(0)
         expect(guest.get_by_text("View only")).to_be_visible()
         expect(three.button(guest, "Add a box")).to_have_count(0)
-        three.select(ada, "Cabin")
         three.button(ada, "Delete").click()
         expect(guest.get_by_role("navigation").get_by_role("button")).to_have_text(["Ground", "Tree", "hall #1"])
 

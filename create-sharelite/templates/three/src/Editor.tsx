@@ -97,6 +97,8 @@ function Header({ title }: { title: string }) {
         open={isSharing}
         onClose={() => setSharing(false)}
         linkUrl={(token) => linkUrl(token, home)}
+        guestRole="guest"
+        roleTitles={texts.roles}
       />
     </header>
   );

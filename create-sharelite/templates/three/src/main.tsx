@@ -2,7 +2,7 @@
 import { Box } from 'lucide-react';
 import { StrictMode } from 'react';
 import { createRoot } from 'react-dom/client';
-import { showDrafts } from 'sharelite';
+import { showDrafts, StoreError } from 'sharelite';
 // The same as `openStore` of 'sharelite', with an inspector that production builds leave out.
 import { openStore } from 'sharelite/devtools';
 import { StoreProvider } from 'sharelite/react';
@@ -35,11 +35,12 @@ async function page() {
 }
 
 function Welcome({ error }: { error?: Error }) {
+  const isMissing = error instanceof StoreError && error.code === 'not_found';
   return (
     <main className="welcome">
       <Box className="logo" />
       <h1>{texts.title}</h1>
-      {error ? <p role="alert">{texts.error(error)}</p> : <p>{texts.welcome}</p>}
+      {error ? <p role="alert">{isMissing ? texts.noProject : texts.error(error)}</p> : <p>{texts.welcome}</p>}
       {!link && (
         <button className="primary" onClick={() => logIn().catch(report)}>
           {texts.logIn}

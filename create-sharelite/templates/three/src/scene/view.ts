@@ -35,6 +35,8 @@ export function createView(
   const gizmo = createGizmo(store, camera, canvas, lifetime.signal);
   const orbit = new OrbitControls(camera, canvas);
   const outline = new THREE.Box3Helper(new THREE.Box3(), '#4f46e5');
+  // The selected object can be inside another one.
+  Object.assign(outline.material, { depthTest: false, transparent: true });
   const { root, objects, dispose: unbind } = bindObjects(store, { onChange: showSelection, onLoad, onError });
   scene.add(root, outline, gizmo.getHelper());
   let selection: { id?: string; mode?: TransformControlsMode } = {};
