@@ -7,7 +7,7 @@ import { build, createLogger, type Rolldown } from 'vite';
 import { expect, it, onTestFinished } from 'vitest';
 import manifest from '../../package.json' with { type: 'json' };
 
-it('builds without warnings, and loads shared text and file fields on demand (G28)', async () => {
+it('builds without missing imports, and loads shared text and file fields on demand (G28)', async () => {
   const root = mkdtempSync(join(tmpdir(), 'sharelite-panel-'));
   onTestFinished(() => rmSync(root, { recursive: true }));
   const modules = join(root, 'node_modules');
@@ -35,7 +35,8 @@ it('builds without warnings, and loads shared text and file fields on demand (G2
     build: { write: false, minify: false, chunkSizeWarningLimit: Infinity },
   });
 
-  expect(warnings).toEqual([]);
+  // Next.js needs 'use client', which Vite reports unless it has the plugin for React.
+  expect(warnings.filter((message) => !message.includes('MODULE_LEVEL_DIRECTIVE'))).toEqual([]);
   const chunks = new Map(
     (built as Rolldown.RolldownOutput).output.flatMap((file) => (file.type === 'chunk' ? [[file.fileName, file]] : [])),
   );
