@@ -240,7 +240,7 @@ def test_an_owner_views_the_site_as_a_contractor_and_returns(site: Site, ada: Pa
 
 def test_a_link_opens_the_site_until_it_is_revoked(ada: Page, open_window: Open) -> None:
     button(ada, "Share").click()
-    ada.get_by_label("Role of the new link").select_option(label="guest")
+    expect(ada.get_by_label("Role of the new link").locator(":checked")).to_have_text("Guest")
     button(ada, "Create link").click()
     guest = open_window(ada.get_by_label("New link", exact=True).input_value())
     expect(guest.get_by_test_id("role")).to_contain_text("You are a guest")

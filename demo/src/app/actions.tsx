@@ -60,6 +60,8 @@ export function useActions() {
       open
       onClose={closeDialog}
       linkUrl={(token) => linkUrl(token, location.origin + location.pathname)}
+      guestRole="guest"
+      roleTitles={{ guest: t('Guest'), contractor: t('Contractor') }}
     />
   );
   const action = (icon: Action['icon'], label: string, run: Action['run'], hint = ''): Action => ({
