@@ -141,9 +141,12 @@ class RemoteDrafts implements SharedDrafts {
     try {
       const layer = this.layers.get(name) ?? { from, id: undefined, changes: [], cancelExpiry: () => undefined };
       const decoded = changes.map(decodeChange);
-      const { core } = this.host.loaded;
+      const { core, validator } = this.host.loaded;
       if (!decoded.every((change) => mayWrite(by, change, core))) return this.removeLayer(name);
-      layer.changes = decoded.filter(([, table, key]) => core.tables.get(table)?.key.length === key.length);
+      // The server does not validate signals, and pages rely on the contract's choices, limits and patterns.
+      layer.changes = decoded.filter(
+        (change) => core.tables.get(change[1])?.key.length === change[2].length && validator.hasValidValues(change),
+      );
       layer.hideAtVersion = undefined;
       this.layers.set(name, layer);
       layer.cancelExpiry();

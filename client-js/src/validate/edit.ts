@@ -4,7 +4,8 @@ import { quoted } from '../capture/quote-sql.js';
 import { encodeKey, keyText, parseKeyText } from '../capture/wire.js';
 import type { Contract, Table } from '../contract/model.js';
 import { where } from '../contract/read-statements.js';
-import type { TouchedRows } from '../core/core-types.js';
+import type { Change, TouchedRows } from '../core/core-types.js';
+import { Real } from '../engine/types.js';
 import { StoreError } from '../errors.js';
 import { readRow, type RowReader } from '../paths/read-tree.js';
 import { RowValidator, type WrittenColumns } from './row-validator.js';
@@ -41,6 +42,14 @@ export class EditValidator {
     reject(errors);
     if (rows.some((row) => row.columns === 'row')) reject(checkLengths(db, rows));
     for (const row of rows) rejectCycle(db, row);
+  }
+
+  /** Checks each new value by itself, without the rest of its row. Unknown tables and columns are ignored. */
+  hasValidValues([, name, , now]: Change): boolean {
+    return (this.contract.tables.get(name)?.root.leaves ?? []).every((leaf) => {
+      const cell = now?.[leaf.column] ?? null;
+      return this.rows.cell(leaf, cell instanceof Real ? cell.value : cell).length === 0;
+    });
   }
 }
 

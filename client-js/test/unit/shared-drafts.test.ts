@@ -157,6 +157,19 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     expect(ben.get('annotation')).toEqual(before);
   });
 
+  it('leaves out the rows with values that the contract forbids (E9)', async () => {
+    const { anna, ben } = await openTwo();
+    showDrafts(ben);
+    const changes = [
+      ['u', 'annotation', ['a1'], { x: 1e300 }, {}],
+      ['u', 'annotation', ['a2'], { x: 7 }, {}],
+      ['i', 'annotation', ['a3'], { name: '', order: 'a2' }],
+    ];
+    anna.signal('sharelite draft', { draft: 1, changes });
+    await waitForIdle();
+    expect([ben.get(X), ben.get('annotation/a2/x'), ben.get('annotation/a3')]).toEqual([0, 7, undefined]);
+  });
+
   it('is sent without the values below it', async () => {
     const { server, anna } = await openTwo();
     const draft = anna.draft();
