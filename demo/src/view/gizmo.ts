@@ -164,7 +164,7 @@ function changeOf(row: Row, mode: Mode, start: Object3D, now: Object3D): Partial
     return { position: position(), size: rounded(factors.multiply(row.size).clampScalar(0.01, 100_000), 3) };
   }
   const factor = [...factors].find((each) => each !== 1) ?? 1;
-  const scale = Math.max(0.001, Number((row.scale! * factor).toPrecision(4)));
+  const scale = MathUtils.clamp(Number((row.scale! * factor).toPrecision(4)), 0.001, 10_000);
   arm.multiplyScalar(scale / row.scale!);
   return { position: position(), scale };
 }
