@@ -25,12 +25,11 @@ export function showLines(stage: Stage, editor: Editor): Unsubscribe {
   const shown = new Map<string, { row: Drawing | Route; points: Vector3[]; polyline: Polyline }>();
   const isSelected = (path: string): boolean => selection.get().some((each) => `${each}/`.startsWith(`${path}/`));
 
-  function refresh(): void {
+  function showCoveredParts(): void {
     for (const [path, { row, polyline }] of shown) {
       const isMeasured = 'measured' in row && row.measured;
       polyline.covered.visible = polyline.line.visible && (isMeasured || isSelected(path));
     }
-    stage.invalidate();
   }
 
   function create(path: string): RowView<Drawing | Route> {
@@ -54,7 +53,7 @@ export function showLines(stage: Stage, editor: Editor): Unsubscribe {
         polyline.update(course, row.line, 'closed' in row && row.closed ? row.fill : undefined);
         polyline.visible = row.visible;
         shown.set(path, { row, points, polyline });
-        refresh();
+        stage.invalidate();
       },
       dispose() {
         shown.delete(path);
@@ -95,6 +94,7 @@ export function showLines(stage: Stage, editor: Editor): Unsubscribe {
       }),
     );
   return all(
+    listen(stage.beforeDraw, showCoveredParts),
     bindRows(store, 'drawing', create),
     bindRows(store, 'route', create),
     stage.eachViewport((viewport) => {
@@ -104,9 +104,9 @@ export function showLines(stage: Stage, editor: Editor): Unsubscribe {
         () => layer.dispose(),
       );
     }),
-    selection.watch(refresh),
-    tool.watch(refresh),
-    language.watch(refresh),
+    selection.watch(stage.invalidate),
+    tool.watch(stage.invalidate),
+    language.watch(stage.invalidate),
   );
 }
 

@@ -1,6 +1,7 @@
 /** Opens the file of each layer, and keeps it where its row says. */
 import type { Unsubscribe } from 'sharelite';
 import { Box3, Group, type Mesh, type Object3D } from 'three';
+import { messageOf } from '../../app/Toasts';
 import type { Editor } from '../../site/editor';
 import type { Layer } from '../../site/rows';
 import { bindRows, type RowView } from '../bindRows';
@@ -118,7 +119,7 @@ class LayerView implements RowView<Layer> {
     const attempt = async (): Promise<void> => {
       if (isOpen) return;
       const { url, loading, progress, error } = assets.status(ref);
-      if (!url && error) return report({ state: 'failed', error: new Error(error.message) });
+      if (!url && error) return report({ state: 'failed', error: new Error(messageOf(error)) });
       report(url || loading ? { state: 'opening', progress: 0 } : { state: 'missing', progress });
       if (!url) return;
       isOpen = true;

@@ -24,8 +24,9 @@ export const openMesh: Opener = async (stage, files, report) => {
   const manager = new LoadingManager();
   const placeholders = new Map<string, string>();
   manager.setURLModifier((url) => {
-    placeholders.set(files.resolve(url), url);
-    return files.resolve(url);
+    const resolved = files.resolve(url);
+    placeholders.set(resolved, url);
+    return resolved;
   });
   let lacking: Error | undefined;
   manager.onError = (url) => {
@@ -62,8 +63,10 @@ export function gltfLoader(manager: LoadingManager): GLTFLoader {
   });
 }
 
-/** Gives a model the shadows and clipping boxes of the stage. */
+/** Gives a model the light, shadows and clipping boxes of the stage. */
 export function prepareMeshes({ clipping }: Stage, object: Object3D): void {
+  // A model's own lamps would light the whole site, and many of them exceed the limits of every shader.
+  for (const light of object.getObjectsByProperty('isLight', true)) light.layers.disableAll();
   for (const mesh of meshesIn(object)) {
     const material = extend(simplified(mesh.material as Material), clipping.extension);
     material.userData = { opacity: material.opacity, transparent: material.transparent };
