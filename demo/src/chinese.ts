@@ -150,6 +150,7 @@ export const CHINESE = {
   'You are the contractor of {names}: you edit its elements, and costs are hidden.':
     '你是“{names}”的承包商：可编辑其构件，造价已隐藏。',
   'Back to my own view': '返回我的身份',
+  'Save or cancel your changes first, and wait until they are sent.': '请先保存或取消修改，并等待发送完成。',
   Total: '合计',
   'This query runs in your browser, and again whenever its result changes:':
     '此查询在你的浏览器中运行，数据变化时自动更新：',

@@ -21,7 +21,6 @@ export async function openProject(project: string): Promise<Opened> {
   const engine = address.get('engine');
   if (engine === 'sqljs' || engine === 'sqlite-wasm') options.engine = engine;
   const store = await openStoreOn(options, platform);
-  addEventListener('pagehide', ({ persisted }) => persisted || store.close());
   assertSite(store);
   // One of the user's windows has the connection for all of them.
   if (store.status.storage !== 'memory') network.share(`network ${store.project} ${store.status.user} ${userName}`);

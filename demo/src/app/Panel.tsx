@@ -21,6 +21,9 @@ export function Panel({ children }: { children: ReactNode }): ReactElement {
   const app = useApp();
   const { stage, people, selection } = app;
   const paths = useCell(selection);
+  const canEdit = useCanEdit();
+  // A line is in a draft until it is finished, so OK could not save changes to it.
+  const isDrawing = ['draw', 'measure', 'route'].includes(useCell(app.tool));
   const actions = (
     <>
       {stage && <IconButton label={t('Zoom to selection')} icon={Focus} onClick={() => stage.frameRows(paths)} />}
@@ -37,7 +40,7 @@ export function Panel({ children }: { children: ReactNode }): ReactElement {
       <PropertyPanel
         path={paths}
         confirm
-        readOnly={!useCanEdit()}
+        readOnly={!canEdit || isDrawing}
         language={language.get()}
         presence={people.presence}
         actions={actions}

@@ -35,7 +35,8 @@ export function UndoButtons(): ReactElement {
   const { canUndo, canRedo, manager } = useUndo();
   const canEdit = useCanEdit();
   const step = (direction: 'undo' | 'redo'): void => {
-    if (app.editing.canWrite()) reportSkipped(manager[direction]().skipped);
+    // During a drag or a drawing, it would silently undo an earlier edit.
+    if (app.editing.canWrite() && !app.editing.isDragging) reportSkipped(manager[direction]().skipped);
   };
   useEffect(() => manager.subscribe(reportSkipped), [manager]);
   useEffect(() => {

@@ -2,7 +2,8 @@
 import { HardHat } from 'lucide-react';
 import { useState, type ReactElement } from 'react';
 import { createProjects } from 'sharelite';
-import { useList, useStatus } from 'sharelite/react';
+import { PANEL_DRAFT } from 'sharelite/panel';
+import { useDraft, useList, useStatus } from 'sharelite/react';
 import { address, addressWith, siteAddress } from '../address';
 import { t } from '../language';
 import { projects } from '../network';
@@ -10,6 +11,7 @@ import { ownOptions } from '../signIn';
 import { nameOf } from '../site/rows';
 import { useApp } from './context';
 import { Button, Dialog } from './controls';
+import { report } from './Toasts';
 
 const LINK_MS = 3_600_000;
 
@@ -59,7 +61,8 @@ export function ViewAs(): ReactElement {
 /** Tells a user with a role of the contract what they may do, and leads an owner back. */
 export function RoleBanner(): ReactElement | null {
   const { store } = useApp();
-  const { role, rules } = useStatus();
+  const { role, rules, pending } = useStatus();
+  const { changes } = useDraft([], { name: PANEL_DRAFT });
   const storeys = useList('storey');
   const linkId = address.get('as');
   if (role !== 'contractor' && role !== 'guest') return null;
@@ -69,6 +72,8 @@ export function RoleBanner(): ReactElement | null {
     .map(nameOf)
     .join(', ');
   async function leave(): Promise<void> {
+    if (pending > 0 || changes.length > 0)
+      return report(t('Save or cancel your changes first, and wait until they are sent.'));
     // The link expires soon anyway.
     await createProjects(ownOptions).links(store.project).revoke(linkId!).catch(console.warn);
     location.replace(siteAddress(store.project));

@@ -26,7 +26,11 @@ import { RoleBanner } from './ViewAs';
 export function createPage(opened: Opened): ComponentType {
   // On a phone, the panel that lists them may be closed.
   opened.store.on('rejected', () => sheet.set('panel'));
-  return pageOf(createApp(opened, new Stage()), address.has('wall') ? Wall : Workspace);
+  const app = createApp(opened, new Stage());
+  if (address.has('wall')) return pageOf(app, Wall);
+  // Only in the editor: a click into the panel's window must not end a line that is being drawn.
+  addEventListener('focus', () => app.editing.cancelOtherDrags());
+  return pageOf(app, Workspace);
 }
 
 function Workspace(): ReactElement {

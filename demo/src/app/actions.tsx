@@ -17,7 +17,7 @@ import {
 import type { ReactElement } from 'react';
 import { linkUrl } from 'sharelite';
 import { ShareDialog, useStatus } from 'sharelite/react';
-import { addressWith, NAMES, userName } from '../address';
+import { address, addressWith, NAMES, userName } from '../address';
 import { useCell } from '../cell';
 import { t } from '../language';
 import { isCut, network, projects } from '../network';
@@ -102,7 +102,8 @@ export function useActions() {
       ? action(Eye, t('Open the editor'), () => location.assign(addressWith({ view: null })))
       : !hides && action(FileSearch, t('Read-only view'), () => open(addressWith({ view: '' }))),
     download: action(Download, t('Download as a SQLite file'), () => download().catch(report)),
-    logOut: action(LogOutIcon, t('Log out'), showing(<LogOut />)),
+    // In a preview, it would delete the link's copy, and leave that of the user.
+    logOut: !address.has('as') && action(LogOutIcon, t('Log out'), showing(<LogOut />)),
   };
 }
 

@@ -28,6 +28,8 @@ export function createApp({ store, viewer }: Opened, stage?: Stage): App {
   const editor = createEditor(store, user, report, viewer);
   if (!viewer) showDrafts(store);
   if (!address.has('wall')) shareSelection(editor, user);
+  // After the editor's listener, which needs the open store to cancel a drag.
+  addEventListener('pagehide', ({ persisted }) => persisted || store.close());
   addEventListener('beforeunload', (event) => {
     const { storage, pending } = store.status;
     const hasEdits = storage === 'memory' && (pending > 0 || store.drafts.some(({ changes }) => changes.length > 0));

@@ -21,11 +21,18 @@ export class Editing {
     private readonly store: Store,
     private readonly report: (error: unknown) => void,
   ) {
-    addEventListener('focus', () => this.cancelOtherDrags());
+    // Otherwise the user's other windows would keep the unfinished drag.
+    addEventListener('pagehide', () => {
+      for (const draft of [...store.drafts]) if (this.ownDrags.has(draft)) draft.cancel();
+    });
   }
 
   canWrite(path?: string): boolean {
     return this.pastVersion.get() === undefined && this.store.canWrite(path);
+  }
+
+  get isDragging(): boolean {
+    return this.store.drafts.some((draft) => this.ownDrags.has(draft));
   }
 
   /** Returns false if the edit failed, which is reported to the user. */
@@ -43,16 +50,12 @@ export class Editing {
     // What the panel's draft contains stays private until OK.
     const stopSharing = parent ? undefined : shareDraft(this.store, draft);
     const cancel = (): void => {
-      removeEventListener('pagehide', cancel);
       if (draft.open) draft.cancel();
       stopSharing?.();
     };
-    // Otherwise the user's other windows would keep the unfinished drag.
-    addEventListener('pagehide', cancel);
     return {
       write: (write) => void this.attempt(() => draft.open && draft.transact(write)),
       save: () => {
-        removeEventListener('pagehide', cancel);
         if (!draft.open || !this.attempt(() => draft.save({ missing: 'skip' }))) cancel();
       },
       cancel,
@@ -60,7 +63,7 @@ export class Editing {
   }
 
   /** A window that was killed during a drag leaves its draft behind, which would hide later edits. */
-  private cancelOtherDrags(): void {
+  cancelOtherDrags(): void {
     for (const draft of [...this.store.drafts])
       if (draft.name === undefined && !this.ownDrags.has(draft)) draft.cancel();
   }

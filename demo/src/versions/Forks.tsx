@@ -54,9 +54,12 @@ function Merge({ source }: { source: Project }): ReactElement {
     const prefer = form.get('prefer') === 'theirs' ? 'theirs' : 'ours';
     const { version, changed } = await historyOf(app).merge(source.id, { prefer });
     const endStep = manager.group();
-    if (changed) await manager.adopt(version);
-    store.set('site', { name: own, chineseName });
-    endStep();
+    try {
+      if (changed) await manager.adopt(version);
+    } finally {
+      store.set('site', { name: own, chineseName });
+      endStep();
+    }
     notify(t('Merged {name}', { name }));
   }
   return (
