@@ -13,8 +13,9 @@ from playwright.sync_api import Browser, Page, expect, sync_playwright
 
 from scripts.browser import FLAGS, find
 from tests.support.demo_server import DemoServer
+from tests.support.site_application import Site
 from tests.support.site_editor import SiteWindow
-from tests.support.site_story import Team, run_sql
+from tests.support.site_story import Team
 
 #: Pages from this name do not count as HTTPS.
 INSECURE_HOST = "--host-resolver-rules=MAP app.example 127.0.0.1"
@@ -38,6 +39,7 @@ Open = Callable[[str], Page]
 def chromium() -> Iterator[Browser]:
     path = find()
     assert path, "no browser: `make test` finds or installs one"
+    expect.set_options(timeout=TIMEOUT)
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=path, args=[*FLAGS, INSECURE_HOST])
         yield browser
@@ -57,8 +59,8 @@ def window_opener(chromium: Browser) -> Iterator[Open]:
         contexts.append(context)
         context.add_init_script("delete Crypto.prototype.randomUUID")  # as on pages without HTTPS
         context.add_init_script(NO_ANTIALIASING)
+        context.set_default_timeout(TIMEOUT)
         page = context.new_page()
-        page.set_default_timeout(TIMEOUT)
         page.on("pageerror", lambda error: faults.append(f"{address}: {error}"))
         page.goto(address)
         return page
@@ -76,27 +78,15 @@ def open_window(chromium: Browser) -> Iterator[Open]:
 
 
 @pytest.fixture(scope="module", params=ENGINES_OF_MAPS)
-def windows(
-    request: pytest.FixtureRequest, chromium: Browser, demo: DemoServer
-) -> Iterator[tuple[SiteWindow, SiteWindow]]:
-    """Ada's and Bob's windows on a copy of the site, with each engine. The tests of a module share them."""
-    address = f"{demo.url}/demo/?project={demo.new_site()}&engine={request.param}"
+def team(request: pytest.FixtureRequest, chromium: Browser, demo: DemoServer) -> Iterator[Team]:
+    """Ada's and Bob's windows, which the tests of a module share. The point cloud would take most of each frame."""
+    site = Site(demo, demo.new_site())
+    site.sql("DELETE FROM layer WHERE kind = 'points'")
+    address = f"{site.url}&engine={request.param}"
     with window_opener(chromium) as open_one:
         ada, bob = (SiteWindow(open_one(f"{address}&user={name}")) for name in ("Ada", "Bob"))
         assert ada.find("status").get_attribute("data-engine") == request.param
-        yield ada, bob
-
-
-@pytest.fixture(scope="module", params=ENGINES_OF_MAPS)
-def team(request: pytest.FixtureRequest, chromium: Browser, demo: DemoServer) -> Iterator[Team]:
-    """Like `windows`, with SQL on the server, and without the point cloud, which takes most of each frame."""
-    expect.set_options(timeout=TIMEOUT)
-    project = demo.new_site()
-    run_sql(demo, project, "DELETE FROM layer WHERE kind = 'points'")
-    address = f"{demo.url}/demo/?project={project}&engine={request.param}"
-    with window_opener(chromium) as open_one:
-        ada, bob = (SiteWindow(open_one(f"{address}&user={name}")) for name in ("Ada", "Bob"))
-        yield Team(ada, bob, demo, project)
+        yield Team(ada, bob, site)
 
 
 @pytest.fixture(scope="session")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import Locator, Page, expect
 
-from tests.browser.conftest import TIMEOUT, Open
+from tests.browser.conftest import Open
 from tests.support.accessibility import serious_violations
 from tests.support.demo_server import DemoServer
 from tests.support.site_application import (
@@ -19,7 +19,6 @@ from tests.support.site_application import (
 )
 from tests.support.site_editor import SiteWindow
 
-expect.set_options(timeout=TIMEOUT)
 #: Twice the number of focusable elements.
 MAX_TABS = 300
 

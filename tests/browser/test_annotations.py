@@ -10,8 +10,9 @@ import pytest
 from playwright.sync_api import Locator, expect
 
 from tests.support.server_process import ROOT
+from tests.support.site_application import button
 from tests.support.site_editor import SiteWindow
-from tests.support.site_story import Team, button, centre, on_page
+from tests.support.site_story import Team, centre
 
 CONTRACT = json.loads((ROOT / "contracts/building-site.schema.json").read_text())
 #: What the markers look like once they have been laid out. Hidden elements and CSS variables do not count.
@@ -110,7 +111,7 @@ def test_every_property_changes_the_marker(team: Team) -> None:
 def test_a_slider_changes_the_marker_in_both_views_without_a_frame_and_is_cancelled(team: Team) -> None:
     ada, bob = team.both
     marker(ada, "a").click()
-    button(ada, "Plan view").click()
+    button(ada.page, "Plan view").click()
     ada.wait("() => __site.annotation('a', 1)")
     ada.page.locator(".sharelite-panel").get_by_role("searchbox").fill("icon size")
     slider = ada.page.locator('[data-path="annotation/a/icon/size"]').get_by_role("slider")
@@ -122,11 +123,11 @@ def test_a_slider_changes_the_marker_in_both_views_without_a_frame_and_is_cancel
     ada.wait_until_still()
     assert ada.probe("frames") == frames
     assert bob.probe("annotation", "a")["iconSize"] == 14
-    button(ada, "Cancel").click()
+    button(ada.page, "Cancel").click()
     assert [ada.probe("annotation", "a", view)["iconSize"] for view in (0, 1)] == [14, 14]
-    button(ada, "Plan view").click()
+    button(ada.page, "Plan view").click()
     slider.fill("20")
-    button(ada, "OK").click()
+    button(ada.page, "OK").click()
     shows(bob, "a", "iconSize", 20)
 
 
@@ -140,7 +141,7 @@ def test_a_drag_on_a_marker_orbits_and_the_marker_stays_at_its_object(team: Team
     ada.page.mouse.up()
     ada.wait_until_still()
     assert ada.probe("camera") != camera
-    assert centre(marker(ada, "a").locator(".marker-icon")) == pytest.approx(on_page(ada, -20, -20, 0), abs=0.5)
+    assert centre(marker(ada, "a").locator(".marker-icon")) == pytest.approx(ada.on_page((-20, -20, 0)), abs=0.5)
     expect(marker(ada, "a")).to_have_attribute("aria-pressed", "false")
 
 
@@ -186,8 +187,8 @@ def test_of_overlapping_labels_the_one_with_priority_stays(team: Team) -> None:
 
 def test_the_tool_places_an_annotation_on_an_element_and_it_hides_with_its_storey(team: Team) -> None:
     ada, bob = team.both
-    button(ada, "Annotate").click()
-    ada.page.mouse.click(*on_page(ada, 6, -9.2, 4.5))
+    button(ada.page, "Annotate").click()
+    ada.page.mouse.click(*ada.on_page((6, -9.2, 4.5)))
     expect(ada.page.locator(".marker [aria-pressed=true]")).to_have_text("New annotation")
     [[id, chinese_name, storey]] = team.sql(
         "SELECT a.id, a.chineseName, storey FROM annotation a JOIN element ON element.id = a.element"
@@ -211,7 +212,7 @@ def test_of_many_annotations_the_important_and_the_hovered_have_markers(team: Te
     bob.wait("() => __site.annotationCount() === 502")
     assert bob.page.locator(".marker").count() <= 40
     assert bob.probe("annotation", "n138") is None
-    bob.page.mouse.move(*on_page(bob, 3, -15, 1))
+    bob.page.mouse.move(*bob.on_page((3, -15, 1)))
     shows(bob, "n138", "name", "Tree 138")
     team.sql("DELETE FROM annotation WHERE id = 'n0'")
     bob.wait("() => __site.annotationCount() === 501")

@@ -12,12 +12,11 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from sharelite.cli.demo_projects import DEMO_DATA
-from tests.browser.conftest import TIMEOUT, Open, window_opener
+from tests.browser.conftest import Open, window_opener
 from tests.support.demo_server import DemoServer
 from tests.support.site_application import Site, button
 from tests.support.site_editor import SiteWindow
 
-expect.set_options(timeout=TIMEOUT)
 #: Degrees for 100 metres on the WGS 84 ellipsoid at a latitude of 45°.
 NORTH = 100 / 111_131.78
 EAST = 100 / 78_846.84

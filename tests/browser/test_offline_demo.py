@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from playwright.sync_api import expect
 
-from tests.browser.conftest import TIMEOUT, Open
+from tests.browser.conftest import Open
 from tests.support.demo_server import DemoServer
 from tests.support.site_application import CRACK, light_site, save_size, select, wait_for_size
 from tests.support.site_editor import SiteWindow
-
-expect.set_options(timeout=TIMEOUT)
 
 
 def test_the_demo_starts_without_a_server_and_sends_each_edit_once(demo: DemoServer, open_window: Open) -> None:  # B2

@@ -10,7 +10,7 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from sharelite.cli.demo_projects import CONTRACT
-from tests.browser.conftest import TIMEOUT, Open
+from tests.browser.conftest import Open
 from tests.support.command_line import output_of
 from tests.support.server_process import ROOT, RunningServer
 from tests.support.site_application import (
@@ -25,7 +25,6 @@ from tests.support.site_application import (
 )
 from tests.support.site_editor import SiteWindow
 
-expect.set_options(timeout=TIMEOUT)
 #: As in browsers that block cookies, or in a frame with `sandbox="allow-scripts"`.
 WITHOUT_STORAGE = """
 const rejected = { get() { throw new DOMException('The operation is insecure.', 'SecurityError'); } };

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from tests.browser.conftest import TIMEOUT, Open, window_opener
+from tests.browser.conftest import Open, window_opener
 from tests.support.demo_server import DemoServer
 from tests.support.site_application import (
     CRACK,
@@ -25,7 +25,6 @@ from tests.support.site_application import (
 )
 from tests.support.site_editor import SiteWindow
 
-expect.set_options(timeout=TIMEOUT)
 Users = tuple[SiteWindow, SiteWindow]
 
 
@@ -61,6 +60,7 @@ def test_the_tree_hides_reorders_and_deletes_rows_for_everyone(ada: Page, bob: P
 
     first, second, third, *rest = layers_of(ada)
     tree_item(ada, "layer/crane").drag_to(tree_item(ada, "layer/riverbank"))
+    expect(ada.locator("[data-row^=layer]")).to_have_text([third, first, second, *rest])
     tree_item(ada, "layer/riverbank").press("Alt+ArrowDown")
     expect(bob.locator("[data-row^=layer]")).to_have_text([third, second, first, *rest])
 
@@ -176,7 +176,9 @@ def test_viewing_a_version_is_local_and_restoring_it_is_shared(users: Users, ada
     ada.keyboard.press("Enter")
     review = ada.get_by_role("button", name=re.compile("^Review"))
     expect(review).to_be_visible()
+    wait_for_size(bob, 41)
     save_size(bob, 12)
+    users[1].wait_until_saved()
     expect(ada.get_by_test_id("changes")).to_contain_text("Icon › Size: 41 px → 12 px")
 
     review.click()
@@ -186,8 +188,8 @@ def test_viewing_a_version_is_local_and_restoring_it_is_shared(users: Users, ada
     ada.get_by_label("Compare with").select_option(label="Compared with Version " + str(users[1].version))
     expect(ada.get_by_test_id("changes").get_by_role("listitem")).to_have_text([re.compile("41 px → 12 px$")])
     button(ada, "Restore").click()
-    wait_for_size(bob, 41)
     expect(ada.get_by_test_id("toast").last).to_contain_text("Restored version")
+    wait_for_size(bob, 41)
     button(ada, "Undo").click()
     wait_for_size(bob, 12)
     button(ada, "Scene").click()

@@ -15,13 +15,12 @@ from trimesh.exchange.gltf import export_glb, export_gltf
 
 import sharelite
 from sharelite.cli.demo_projects import DEMO_DATA
-from tests.browser.conftest import TIMEOUT, window_opener
+from tests.browser.conftest import window_opener
 from tests.support.demo_server import DemoServer
 from tests.support.project_assets import write_folder
 from tests.support.site_application import Site, button, light_site, select
 from tests.support.site_editor import SiteWindow
 
-expect.set_options(timeout=TIMEOUT)
 #: Like the coordinates of UTM, where single precision has steps of half a metre.
 FAR = (500_000.0, 5_000_000.0, 0.0)
 BOX = trimesh.Scene(trimesh.creation.box((2, 4, 6)))

@@ -6,16 +6,20 @@ from collections import Counter
 
 from playwright.sync_api import Page, expect
 
-from tests.browser.conftest import TIMEOUT, Open
+from tests.browser.conftest import Open
 from tests.support.demo_server import DemoServer
 from tests.support.site_application import button, field, light_site, select
 from tests.support.site_editor import SiteWindow
 
-expect.set_options(timeout=TIMEOUT)
 #: Uncompressed bytes of scripts and WebAssembly. three.js or SQLite would exceed the first.
 LIST_BYTES = 550_000
 CODE = """() => performance.getEntriesByType('resource').filter(({ name }) => /\\.(js|wasm)$/.test(name))
     .map(({ name, decodedBodySize, initiatorType }) => [name.split('/').at(-1), decodedBodySize, initiatorType])"""
+#: The editor waits only 3 seconds for its thumbnail when the user leaves, which a busy machine exceeds.
+WAIT_FOR_THUMBNAIL = """() => {
+    const { setTimeout } = window;
+    window.setTimeout = (callback, delay, ...rest) => setTimeout(callback, delay === 3000 ? 60_000 : delay, ...rest);
+}"""
 
 
 def act(page: Page, site: str, action: str, name: str | None = None) -> None:
@@ -63,6 +67,7 @@ def test_the_editor_updates_the_title_and_replaces_its_thumbnail(demo: DemoServe
         button(page, "OK").click()
         page.get_by_role("button", name="theme").click()  # for another picture
         window.wait_until_saved()
+        page.evaluate(WAIT_FOR_THUMBNAIL)
         button(page, "All sites").click()
         card = page.get_by_role("link", name=name)
         expect(card.locator("img")).to_have_js_property("naturalWidth", 480)

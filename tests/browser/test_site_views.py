@@ -10,12 +10,11 @@ import pytest
 from PIL import Image
 from playwright.sync_api import Browser, expect
 
-from tests.browser.conftest import TIMEOUT, Open, window_opener
+from tests.browser.conftest import Open, window_opener
 from tests.support.demo_server import DemoServer
 from tests.support.site_application import Site, button, light_site, select
 from tests.support.site_editor import SiteWindow
 
-expect.set_options(timeout=TIMEOUT)
 Point = tuple[float, float, float]
 #: Two walls of the south front, and points on them.
 WALL = "element/S3-wall-S2"
@@ -55,14 +54,8 @@ def bob(users: list[SiteWindow]) -> SiteWindow:
     return users[1]
 
 
-def on_page(window: SiteWindow, point: Point, viewport: int = 0) -> tuple[float, float]:
-    window.wait_until_still()
-    x, y = window.probe("onPage", *point, viewport)
-    return x, y
-
-
 def click(window: SiteWindow, point: Point, viewport: int = 0) -> None:
-    window.page.mouse.click(*on_page(window, point, viewport))
+    window.page.mouse.click(*window.on_page(point, viewport))
 
 
 def outlined(window: SiteWindow) -> list[str]:
@@ -73,7 +66,7 @@ def outlined(window: SiteWindow) -> list[str]:
 def start_drag(window: SiteWindow, right: float, down: float, grip: tuple[float, float] = (0, 0)) -> None:
     """Press the gizmo at some pixels from its middle, and move the pointer."""
     window.wait_until_still()
-    x, y = on_page(window, window.probe("gizmo")["position"])
+    x, y = window.on_page(window.probe("gizmo")["position"])
     window.page.mouse.move(x + grip[0], y + grip[1])
     window.page.mouse.down()
     window.page.mouse.move(x + grip[0] + right, y + grip[1] + down)
@@ -102,11 +95,12 @@ def wait_for_wall(window: SiteWindow, *, is_moved: bool) -> None:
 
 
 def test_a_colleague_sees_the_selection_and_the_pointer(ada: SiteWindow, bob: SiteWindow) -> None:
+    expect(ada.page.locator(".faces button")).to_have_count(2)  # the pointer is sent only to colleagues who are there
     click(ada, ON_WALL)
     assert outlined(ada) == [WALL]
     expect(bob.page.locator(".colleague-selection")).to_have_text("Ada")
     assert outlined(bob) == [WALL]
-    x, y = on_page(bob, ON_WALL)
+    x, y = bob.on_page(ON_WALL)
     pointer = bob.page.locator(".colleague-pointer")
     expect(pointer).to_have_text("Ada")
     box = pointer.bounding_box()
@@ -172,7 +166,7 @@ def test_a_drag_ends_when_its_row_is_deleted(site: Site, ada: SiteWindow) -> Non
     start_drag(ada, 20, 0)
     site.sql("DELETE FROM element WHERE id = 'S1-wall-S1'")
     ada.wait("() => window.__site.element('element/S1-wall-S1') === null")
-    ada.page.mouse.move(*on_page(ada, ON_WALL))
+    ada.page.mouse.move(*ada.on_page(ON_WALL))
     ada.page.mouse.up()
     ada.wait("() => window.__site.gizmo() === null")
     expect(ada.page.get_by_role("alert")).to_have_count(0)
@@ -200,7 +194,7 @@ def picture(window: SiteWindow) -> Image.Image:
 
 
 def color_at(window: SiteWindow, image: Image.Image, point: Point) -> Any:
-    x, y = on_page(window, point)
+    x, y = window.on_page(point)
     return image.getpixel((int(x), int(y)))
 
 
@@ -223,7 +217,7 @@ def test_the_plan_follows_edits_and_has_its_own_camera(site: Site, ada: SiteWind
     click(ada, (15, 9, 0), viewport=1)
     assert outlined(ada) == ["element/S6-column-D6"]
     ada.page.keyboard.press("2")
-    x, y = on_page(ada, (15, 9, 0), viewport=1)
+    x, y = ada.on_page((15, 9, 0), viewport=1)
     ada.page.mouse.move(x - 54, y + 54)
     ada.page.mouse.down()
     ada.page.mouse.move(x - 76, y)
@@ -231,7 +225,7 @@ def test_the_plan_follows_edits_and_has_its_own_camera(site: Site, ada: SiteWind
     assert columns(site, "element/S6-column-D6", "rotation") == [None, None, pytest.approx(-45, abs=1)]
     ada.page.keyboard.press("1")
 
-    ada.page.mouse.move(*on_page(ada, (0, -30, 0), viewport=1))
+    ada.page.mouse.move(*ada.on_page((0, -30, 0), viewport=1))
     ada.wait_until_still()
     main, plan = ada.probe("frames")
     ada.page.mouse.wheel(0, 200)
@@ -261,7 +255,7 @@ def test_a_contractor_can_move_only_their_storey(site: Site, open_window: Open) 
         assert outlined(window) and (window.probe("gizmo") is not None) == has_gizmo
     camera = window.probe("camera")
     window.page.keyboard.press("f")
-    assert on_page(window, ON_WALL) and window.probe("camera") != camera
+    assert window.on_page(ON_WALL) and window.probe("camera") != camera
 
 
 def test_without_webgl_the_rest_of_the_editor_works(site: Site, open_window: Open) -> None:

@@ -9,8 +9,9 @@ import pytest
 from playwright.sync_api import Locator, expect
 
 from tests.browser.conftest import Open
+from tests.support.site_application import button
 from tests.support.site_editor import SiteWindow
-from tests.support.site_story import Team, button, on_page
+from tests.support.site_story import Team
 
 NAMES = ["The site", "From the river", "Inside the frame", "Storey 2"]
 
@@ -50,41 +51,41 @@ def test_playing_shows_the_shots_in_turn_in_one_window_only(team: Team) -> None:
     team.sql("UPDATE shot SET duration = 1 WHERE id != 'storey'")
     version = team.version()
     camera = bob.probe("camera")
-    button(ada, "Play").click()
+    button(ada.page, "Play").click()
     expect(ada.find("caption")).to_have_text("4 / 4Storey 2")
-    button(ada, "Pause").click()
+    button(ada.page, "Pause").click()
     arrives(ada, camera_of(team, "Storey 2"))
     assert ada.probe("annotation", "pour") is None  # its storey is hidden
     assert bob.probe("annotation", "pour")
-    button(ada, "Stop").click()
+    button(ada.page, "Stop").click()
     expect(ada.find("caption")).to_have_count(0)
     assert ada.probe("annotation", "pour")
     assert (team.version(), bob.probe("camera")) == (version, camera)
 
 
 def test_touching_the_camera_stops_playing(team: Team) -> None:
-    button(team.ada, "Play").click()
+    button(team.ada.page, "Play").click()
     expect(team.ada.find("caption")).to_contain_text("The site")
     orbit(team.ada)
     expect(team.ada.find("caption")).to_have_count(0)
-    button(team.ada, "Stop").click()
+    button(team.ada.page, "Stop").click()
 
 
 def test_a_shot_is_added_and_updated_from_the_view_and_a_colleague_goes_to_it(team: Team) -> None:
     ada, bob = team.both
     team.sql("UPDATE layer SET visible = 0 WHERE id = 'crane'")
     team.sql("UPDATE clip SET enabled = 1")
-    button(ada, "Add a shot from the view").click()
+    button(ada.page, "Add a shot from the view").click()
     expect(shots(bob)).to_have_text([*NAMES, "Shot 5"])
     assert team.sql("SELECT hidden, clip FROM shot WHERE name = 'Shot 5'") == [['["layer/crane"]', "section"]]
     orbit(ada)
-    button(ada, "Update the shot from the view").click()
+    button(ada.page, "Update the shot from the view").click()
     assert camera_of(team, "Shot 5") == pytest.approx(ada.probe("camera"), abs=0.02)
     shots(bob).last.click()
     arrives(bob, ada.probe("camera"))
     team.sql("DELETE FROM shot WHERE name = 'Shot 5'")
     for window in team.both:
-        expect(button(window, "Stop")).to_have_count(0)
+        expect(button(window.page, "Stop")).to_have_count(0)
     team.sql("UPDATE clip SET enabled = 0")
 
 
@@ -103,23 +104,23 @@ def test_a_route_is_walked_at_eye_height_to_its_end(team: Team) -> None:
     team.sql("UPDATE route SET speed = 0.5, eyeHeight = 2")
     points = ada.probe("lines")["route/walk"]["points"]
     start, end = ([point["x"], point["y"], point["z"] + 2] for point in (points[0], points[-1]))
-    elsewhere = on_page(bob, *end)
+    elsewhere = bob.on_page(end)
     walk = ada.page.locator(".storyboard .route button")
     walk.click()
     ada.wait("(start) => Math.hypot(...__site.camera().map((value, at) => value - start[at])) < 30", *start)
-    button(ada, "Pause").click()
+    button(ada.page, "Pause").click()
     ada.wait_until_still()
     assert math.dist(ada.probe("camera"), end) > 10
     team.sql("UPDATE route SET speed = 30")
     walk.click()
     arrives(ada, end)
     expect(ada.find("caption")).to_have_count(0)
-    assert on_page(bob, *end) == elsewhere
+    assert bob.on_page(end) == elsewhere
 
 
 def test_a_wall_display_plays_in_a_loop_without_controls(team: Team, open_window: Open) -> None:
     team.sql("UPDATE shot SET duration = 2")
-    wall = open_window(f"{team.server.url}/demo/?project={team.project}&wall&lang=zh")
+    wall = open_window(f"{team.site.url}&wall&lang=zh")
     for name in ("从河上看", "工地全貌"):
         wall.wait_for_function("(name) => document.querySelector('.caption b')?.textContent === name", arg=name)
     expect(wall.locator(".storyboard")).to_have_count(0)

@@ -21,10 +21,15 @@ class Site:
         self.url = f"{server.url}/demo/?project={id}"
         self.path = f"/v1/projects/{id}"
 
-    def sql(self, statement: str) -> list[list[Any]]:
-        status, answer = self.server.request("POST", f"{self.path}/sql", {"statements": [statement]})
+    def sql(self, statement: str, *params: Any) -> list[list[Any]]:
+        return self.run(statement, *params)[0]
+
+    def run(self, statement: str, *params: Any) -> tuple[list[list[Any]], int]:
+        """The rows, and the version of the project afterwards."""
+        body = {"statements": [{"sql": statement, "params": params}]}
+        status, answer = self.server.request("POST", f"{self.path}/sql", body)
         assert status == 200, answer
-        return list(answer["results"][0]["rows"])
+        return list(answer["results"][0]["rows"]), answer["version"]
 
     def get(self, path: str = "") -> Any:
         return self.server.request("GET", self.path + path)[1]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 from playwright.sync_api import Locator, Page
@@ -27,6 +28,12 @@ class SiteWindow:
 
     def wait_until_still(self) -> None:
         self.wait("() => window.__site?.isStill()")
+
+    def on_page(self, point: Sequence[float], viewport: int = 0) -> tuple[float, float]:
+        """Where a position in the scene is drawn, once the cameras stand still."""
+        self.wait_until_still()
+        x, y = self.probe("onPage", *point, viewport)
+        return x, y
 
     @property
     def version(self) -> int:
