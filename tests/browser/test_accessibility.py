@@ -76,11 +76,11 @@ def test_search_edit_save_and_undo_work_with_the_keyboard(demo: DemoServer, open
         page.keyboard.press(key)
     tab_to(page, size_slider(page))
     page.keyboard.press("ArrowRight")
-    wait_for_size(page, 21)
+    wait_for_size(page, 16)
     tab_to(page, button(page, "OK"))
     page.keyboard.press("Enter")
     page.keyboard.press("Control+z")
-    wait_for_size(page, 20)
+    wait_for_size(page, 15)
 
 
 def test_a_phone_has_the_tree_and_the_panel_in_sheets(demo: DemoServer, open_window: Open) -> None:
