@@ -65,8 +65,8 @@ export class Marker {
   update(row: Annotation): void {
     const { icon, text, leader, interaction } = row;
     if (row.photo !== this.row?.photo) this.showPhoto(row.photo);
+    exposeToCss(this.element, { icon, text, leader, cursor: interaction.cursor }, this.row);
     this.row = row;
-    exposeToCss(this.element, { icon, text, leader, cursor: interaction.cursor });
     if (interaction.selectable) this.button.dataset.path = this.path;
     else delete this.button.dataset.path;
     Object.assign(this.button, { ariaLabel: nameOf(row), tabIndex: interaction.selectable ? 0 : -1 });
@@ -74,7 +74,6 @@ export class Marker {
     this.part('b').textContent = icon.badge.text;
     this.label.textContent = text.content || nameOf(row);
     this.part('p').textContent = [interaction.tooltip, row.note?.slice(0, NOTE_LENGTH)].filter(Boolean).join('\n');
-    // The contract checks this too, but not in the drafts that colleagues share.
     const link = /^https?:\/\/([^/?#]+)/.exec(interaction.link);
     Object.assign(this.part('a'), { href: link?.input ?? '', textContent: link?.[1] ?? '' });
 
@@ -150,11 +149,16 @@ export class Marker {
   }
 }
 
-/** `icon.size` becomes the variable `--icon-size`. Booleans and choices also become attributes: `data-icon-shape`. */
-function exposeToCss(element: HTMLElement, values: object, prefix = ''): void {
+/**
+ * `icon.size` becomes the variable `--icon-size`. Booleans and choices also become attributes: `data-icon-shape`.
+ * Values that `before` had too are skipped.
+ */
+function exposeToCss(element: HTMLElement, values: object, before: object = {}, prefix = ''): void {
   for (const [key, value] of Object.entries(values)) {
     const name = prefix + key;
-    if (typeof value === 'object') exposeToCss(element, value, `${name}-`);
+    const old = Reflect.get(before, key);
+    if (value === old) continue;
+    if (typeof value === 'object') exposeToCss(element, value, old, `${name}-`);
     else if (typeof value === 'boolean') element.toggleAttribute(`data-${name}`, value);
     else if (key !== 'content' && key !== 'text' && /^[#\w.+-]+$/.test(value)) {
       element.style.setProperty(`--${name}`, value);
