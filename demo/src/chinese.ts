@@ -143,6 +143,7 @@ export const CHINESE = {
   'The server sends only what the role may read, and rejects what it may not write. Edits are real.':
     '服务器只发送该角色可读的内容，并拒绝其无权进行的修改。所做的修改会真实生效。',
   Contractor: '承包商',
+  'Press OK or Cancel in the panel first.': '请先在面板中点击“确定”或“取消”。',
   'Edits the elements of one storey. Sees no costs.': '可编辑一个楼层的构件，看不到造价。',
   'Edits nothing. Sees no costs.': '不能编辑，看不到造价。',
   'Storey of the contractor': '承包商负责的楼层',

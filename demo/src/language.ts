@@ -14,6 +14,10 @@ language.watch((chosen) => {
   writeStored(STORAGE_KEY, chosen);
   history.replaceState(null, '', addressWith({ lang: null }));
 });
+// The panel's own window has no switch.
+addEventListener('storage', ({ key, newValue }) => {
+  if (key === STORAGE_KEY && address.has('panel')) language.set(newValue === 'zh' ? 'zh' : 'en');
+});
 
 /** Translates a text and fills in its `{placeholders}`. */
 export function t(text: keyof typeof CHINESE, values: Record<string, string | number> = {}): string {

@@ -35,8 +35,10 @@ export function UndoButtons(): ReactElement {
   const { canUndo, canRedo, manager } = useUndo();
   const canEdit = useCanEdit();
   const step = (direction: 'undo' | 'redo'): void => {
-    // During a drag or a drawing, it would silently undo an earlier edit.
-    if (app.editing.canWrite() && !app.editing.isDragging) reportSkipped(manager[direction]().skipped);
+    // During a drag, a drawing or a draft, it would silently undo an earlier edit.
+    if (!app.editing.canWrite() || app.editing.isDragging) return;
+    if (app.store.drafts.some(({ changes }) => changes.length > 0)) notify(t('Press OK or Cancel in the panel first.'));
+    else reportSkipped(manager[direction]().skipped);
   };
   useEffect(() => manager.subscribe(reportSkipped), [manager]);
   useEffect(() => {
