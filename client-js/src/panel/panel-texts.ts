@@ -8,58 +8,80 @@ export const en = {
   panel: 'Properties',
   nothingSelected: 'Nothing is selected.',
   loading: 'Loading…',
+  /** The heading for several selected rows. */
   selected: (count: number) => `${count.toLocaleString('en')} selected`,
   newRow: 'New row',
   search: 'Find a property',
   changedOnly: 'Changed',
   changedOnlyHint: 'Show only values that differ from their default',
   noProperty: 'No property matches.',
+  /** How many values of a group differ from their default. */
   differ: (count: number) => `${count} changed`,
+  /** The name of the button that resets a property. */
   reset: (title: string) => `Reset ${title}`,
   resetHint: 'Reset to default',
   mixed: 'Mixed',
   none: 'None',
   generated: 'Generated if empty',
+  /** The name of the colour picker of a property. */
   pickColor: (title: string) => `Pick ${title}`,
   searchRows: 'Search…',
   noRows: 'No match',
   moreRows: 'Type to find more',
   add: 'Add',
+  /** The name of the button that adds an item to a list. */
   addTo: (title: string) => `Add to ${title}`,
+  /** What to call an item that has no name. */
   item: (position: number, kind = 'Item') => `${kind} ${position}`,
+  /** The name of the button that removes an item. */
   remove: (title: string) => `Remove ${title}`,
+  /** The name of the button that moves an item up. */
   moveUp: (title: string) => `Move ${title} up`,
+  /** The name of the button that moves an item down. */
   moveDown: (title: string) => `Move ${title} down`,
   previousPage: 'Previous page',
   nextPage: 'Next page',
+  /** Which items of a long list are shown. */
   range: (first: number, last: number, total: number) => `${first}–${last} of ${total.toLocaleString('en')}`,
   oneRowOnly: 'Select one row to edit this.',
   richText: 'Formatting is kept, but not shown here.',
+  /** The size of a binary value. */
   bytes: (count: number) => plural(count, 'byte'),
   upload: 'Choose file',
   download: 'Download',
+  /** Shown instead of an input that has failed. */
   cannotShow: (reason: string) => `This input failed to load: ${reason}`,
   required: 'Enter a value.',
   notANumber: 'Enter a number.',
   notAnInteger: 'Enter a whole number.',
+  /** The error for a number below its minimum. */
   atLeast: (minimum: number) => `Enter at least ${minimum}.`,
+  /** The error for a number above its maximum. */
   atMost: (maximum: number) => `Enter at most ${maximum}.`,
   notAColor: 'Enter a color such as #3366ff.',
   notJson: 'This is not valid JSON.',
   anotherUser: 'Another user',
+  /** Who else has the focus on a field. */
   isEditing: (name: string) => `${name} is editing this`,
+  /** A conflict: the other user's value. */
   theyChanged: (name: string, value: string) => `${name} changed this to “${value}”.`,
+  /** A conflict with this user's own edit elsewhere. */
   youChanged: (value: string) => `You changed this to “${value}” elsewhere.`,
+  /** A conflict: another user has changed a row that the draft deletes. */
   theyChangedRow: (name: string) => `${name} changed what you are deleting.`,
   keepMine: 'Keep mine',
   takeTheirs: 'Take theirs',
   lostRow: 'It was deleted, so your edit cannot be saved.',
   discard: 'Discard',
   dismiss: 'Dismiss',
+  /** How many entries a shortened list leaves out. */
   more: (count: number) => `and ${count.toLocaleString('en')} more`,
+  /** Why a draft was not saved. */
   notSaved: (reason: string) => `Not saved. ${reason}`,
   fixErrors: 'Correct the marked values.',
+  /** How many properties the draft changes. */
   changes: (count: number) => (count === 0 ? 'No changes' : plural(count, 'change')),
+  /** How many conflicts the draft has. */
   conflicts: (count: number) => plural(count, 'conflict'),
   readOnly: 'Read-only',
   cancel: 'Cancel',
