@@ -27,7 +27,7 @@ export class Stage {
   /** The first is the main one, which has a perspective camera. */
   readonly viewports = new Cell<readonly Viewport[]>([]);
   readonly staging = new Cell<Staging | undefined>(undefined);
-  /** Replaces `site.colorBy` in this window, for users who may not change it. */
+  /** Overrides `site.colorBy` in this window if the user cannot write that property. */
   readonly colorBy = new Cell<Site['colorBy'] | undefined>(undefined);
   readonly gizmoMode = new Cell<'translate' | 'rotate' | 'scale'>('translate');
   /** The path of the layer that the user has entered. */
