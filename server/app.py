@@ -30,6 +30,7 @@ from .api.http.backend import Backend
 from .api.http.leader_proxy import LeaderProxy, forwarded_request_handler
 from .api.http.middleware import RequestGuard
 from .api.http.routes.route_table import all_routes
+from .api.http.shard_gate import ShardGate
 from .api.websocket.websockets import WebSockets
 from .assets.asset_service import ASSET_THREADS, AssetService
 from .backup.asset_backup import AssetBackup
@@ -67,6 +68,8 @@ from .service.authorizer import Authorizer
 from .service.follower_requests import answer_follower
 from .service.leader_sql import SqlForLeader
 from .service.services import Backup, Services
+from .shards.shard_links import InShard, ShardLinks
+from .shards.shard_table import ShardTable
 from .storage.assets.asset_store import DEFAULT_FOLDER, AssetStore
 from .storage.directory_lock import DirectoryLock
 from .storage.files import Files
@@ -93,7 +96,9 @@ __all__ = [
     "Caller",
     "EmbeddedApi",
     "Identity",
+    "InShard",
     "RoleClaim",
+    "ShardTable",
     "Sharelite",
     "Transaction",
     "create_app",
@@ -115,6 +120,7 @@ def create_app(
     limits: Limits | None = None,
     snapshots: SnapshotPolicy | None = None,
     cluster: InCluster | None = None,
+    shard: InShard | None = None,
     assets: str | None = None,
     backup: str | None = None,
     backup_policy: BackupPolicy | None = None,
@@ -131,6 +137,7 @@ def create_app(
         hosts         host names that requests may use (default: any, if authentication is enabled)
         personal_workspaces  every user owns a workspace of their own
         cluster       the configuration of a cluster node
+        shard         the shard table and the number of this shard
         snapshots     when snapshots are published, and how long they are kept
         assets        a folder or S3 bucket for the files that rows refer to (default: in `data`; a cluster needs one)
         backup        a folder or S3 bucket for backups; `backup_policy`: when they run and how long they are kept
@@ -157,7 +164,7 @@ def create_app(
         backup_policy=backup_policy or BackupPolicy(),
         webhooks=webhooks or WebhookPolicy(),
     )
-    return Sharelite(settings, authenticate, cluster)
+    return Sharelite(settings, authenticate, cluster, shard)
 
 
 def _key_authenticator(path: Path) -> Authenticate:
@@ -196,10 +203,17 @@ def contract_files(folder: Path) -> list[Path]:
 class Sharelite(Starlette):
     """The ASGI application. `running` opens the data directory and closes it at the end."""
 
-    def __init__(self, settings: Settings, authenticate: Authenticate, cluster: InCluster | None = None) -> None:
+    def __init__(
+        self,
+        settings: Settings,
+        authenticate: Authenticate,
+        cluster: InCluster | None = None,
+        shard: InShard | None = None,
+    ) -> None:
         self.settings = settings
         self.metrics = Metrics()
         self._cluster = cluster
+        self._shard = shard
         #: Called with a reason if this cluster node has to stop. The process that runs it decides how.
         self.on_fatal_error: list[Callable[[str], None]] = []
         self._authenticate = authenticate
@@ -212,7 +226,10 @@ class Sharelite(Starlette):
 
     def build_middleware_stack(self) -> ASGIApp:
         """Our layers around the routes instead of Starlette's, and those that the application has added."""
-        app: ASGIApp = RequestGuard(LeaderProxy(self.router), self.settings, self.metrics)
+        app: ASGIApp = LeaderProxy(self.router)
+        if self._shard is not None:
+            app = ShardGate(app, self._shard)
+        app = RequestGuard(app, self.settings, self.metrics)
         for added, args, kwargs in reversed(self.user_middleware):
             app = added(app, *args, **kwargs)
         return app
@@ -297,9 +314,11 @@ class Sharelite(Starlette):
             finish_leaving(Files(), data)
             files = Files(in_cluster=cluster is not None)
             snapshots = SnapshotStores(files, data, chunk_worker)
-            resources = NodeResources(files, data, workers, self._functions, snapshots, limits)
+            resources = NodeResources(files, data, workers, self._functions, snapshots, limits, self._shard is not None)
             opened = self._single_server(resources) if cluster is None else self._cluster_node(resources, cluster)
             node, signer = await stack.enter_async_context(opened)
+            if self._shard is not None:  # a signed URL stays valid when its project moves
+                signer = Signer.of(self._shard.table.key)
             backend = await self._start_services(node, signer, workers, stack)
             backend.sockets.start()
             self.state.backend = backend
@@ -325,9 +344,11 @@ class Sharelite(Starlette):
         backup = None if settings.backup is None else self._backup(settings.backup, node, assets)
         webhooks = stack.enter_context(closing(WebhookService(catalog, settings.webhooks, settings.limits)))
         authorizer = Authorizer(self._authenticate, catalog, settings.limits, settings.personal_workspaces)
+        shards = ShardLinks(node, self._shard)
+        stack.push_async_callback(shards.close)
         services = Services(
-            catalog, authorizer, self.metrics, signer, node, imports, exports, scope_files, assets, texts, backup,
-            webhooks, settings.limits,
+            catalog, authorizer, self.metrics, signer, node, shards, imports, exports, scope_files, assets, texts,
+            backup, webhooks, settings.limits,
         )  # fmt: skip
         sockets = WebSockets(services, settings)
         backend = Backend(services, sockets, settings)

@@ -42,6 +42,7 @@ NAVIGATION = {
     ("Operations", "运维"): {
         "docs/operating.md": ("Running Sharelite", "运行 Sharelite"),
         "docs/deploy.md": ("Deployment", "部署"),
+        "docs/shards.md": ("Shards", "分片"),
         "SECURITY.md": ("Security", "安全"),
     },
     ("Reference", "参考"): {

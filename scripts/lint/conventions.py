@@ -39,7 +39,7 @@ FORBIDDEN = (
     (r"server/(?!platforms/).*\.py", r"sys\.platform|os\.name|platform\.system", "move this to server/platforms/"),
     (r"server/.*\.py", r"\bread_text\(\)|\bwrite_text\([^,\n]*\)$", "name the encoding; on Windows it is not UTF-8"),
 )
-TEST_FOLDERS = "unit|http|cluster|simulation|crash|browser|compat|repository|support|typings"
+TEST_FOLDERS = "unit|http|cluster|shards|simulation|crash|browser|compat|repository|support|typings"
 
 COMMENT = re.compile(r"/\*.*?\*/|(?<![:'\"])//[^\n]*", re.DOTALL)
 #: Text between tags, in attributes that users read or hear, and in messages. `>, name: Type<` is a list of parameters.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from typing import Any
+from typing import Any, Literal, get_args
 
 import msgspec
 from msgspec import Struct
@@ -20,6 +20,7 @@ ROLE = {"type": "string"}
 PROJECT_REFERENCE = {"type": "string", "x-sql": {"references": "project", "onDelete": "cascade"}}
 CURSOR = {"epoch": {"type": "string"}, "version": {"type": "integer"}, "saved": {"type": "integer"}}
 QUOTA_COLUMNS = ("quota_projects", "quota_bytes", "quota_open_projects", "quota_connections")
+SlotState = Literal["arriving", "owned", "leaving", "left"]
 CONTRACT: dict[str, Any] = {
     "$schema": "https://json-schema.org/draft/2020-12/schema",
     "title": "catalog",
@@ -132,6 +133,19 @@ CONTRACT: dict[str, Any] = {
                     "raft": {"type": "string"},
                     "peer": {"type": "string"},
                     "url": {"type": "string"},
+                },
+            },
+        },
+        "slot": {
+            "type": "array",
+            "items": {
+                "type": "object",
+                "required": ["id", "state", "generation"],
+                "properties": {
+                    "id": {"type": "string", "pattern": "^[0-9a-f]{2}$"},
+                    "state": {"enum": list(get_args(SlotState)), "type": "string"},
+                    "generation": {"type": "integer", "minimum": 1},
+                    "shard": {"type": "integer", "minimum": 0},
                 },
             },
         },
@@ -327,6 +341,21 @@ class NodeRecord(Struct, frozen=True):
     raft: str
     peer: str
     url: str
+
+
+class SlotRecord(Struct, frozen=True):
+    """A slot on one shard. `generation` increases with each move, so the highest one belongs to the newest owner.
+
+    arriving  it is being copied from `shard`; it gets `generation` when it is owned
+    owned     this shard serves it
+    leaving   this shard has given it up for good, to `shard` with `generation`, and still has its files
+    left      the same, and its files are deleted
+    """
+
+    id: str
+    state: SlotState
+    generation: int
+    shard: int | None = None
 
 
 def encode_meta(meta: dict[str, Any]) -> str:

@@ -64,6 +64,7 @@ class NodeResources(NamedTuple):
     functions: Mapping[str, ServerFunction]
     snapshot_stores: SnapshotStores
     limits: Limits
+    is_shard: bool = False
 
 
 class ProjectFolders(ABC):

@@ -124,7 +124,8 @@ def read_cluster_config(path: Path, environment: Mapping[str, str] | None = None
             raise InvalidClusterConfig(
                 path, f"nodes.{name}.url: expected http://host:port or https://host:port, got {address.url!r}"
             )
-    return ClusterConfig(file.cluster, file.node, _read_key(path, file, environment), file.nodes, file.joins)
+    key = read_key(path, file.key, file.key_file, KEY_VARIABLE, environment)
+    return ClusterConfig(file.cluster, file.node, key, file.nodes, file.joins)
 
 
 def split_address(path: Path, where: str, address: str) -> tuple[str, int]:
@@ -135,14 +136,18 @@ def split_address(path: Path, where: str, address: str) -> tuple[str, int]:
     return found[1].strip("[]"), int(found[2])
 
 
-def _read_key(path: Path, file: _ConfigFile, environment: Mapping[str, str]) -> bytes:
-    text = environment.get(KEY_VARIABLE)
-    where = KEY_VARIABLE
+def read_key(
+    path: Path, key: str | None, key_file_name: str | None, variable: str, environment: Mapping[str, str]
+) -> bytes:
+    """The key of a configuration file: from a variable, the file itself, or a file beside it. Raises
+    InvalidClusterConfig."""
+    text = environment.get(variable)
+    where = variable
     if not text:
-        text = file.key
+        text = key
         where = "key"
-    if not text and file.key_file:
-        key_file = path.parent / file.key_file
+    if not text and key_file_name:
+        key_file = path.parent / key_file_name
         where = f"key_file {key_file}"
         try:
             text = key_file.read_text("utf-8").strip()
@@ -150,7 +155,7 @@ def _read_key(path: Path, file: _ConfigFile, environment: Mapping[str, str]) -> 
             why = problem.strerror if isinstance(problem, OSError) else str(problem)
             raise InvalidClusterConfig(path, f"{where}: {why}") from None
     if not text:
-        raise InvalidClusterConfig(path, f"the key is missing; set key_file, key, or the variable {KEY_VARIABLE}")
+        raise InvalidClusterConfig(path, f"the key is missing; set key_file, key, or the variable {variable}")
     if not KEY.match(text):
         raise InvalidClusterConfig(path, f"{where}: expected 64 hexadecimal digits, got {len(text)} characters")
     return bytes.fromhex(text)

@@ -125,6 +125,14 @@ class NotLeading(Unavailable):
         super().__init__("this node cannot reach the leader of the cluster")
 
 
+class WrongShard(Unavailable):
+    """This shard does not own the slot of the request, which had no effect. Clients retry, and routers ask again."""
+
+    def __init__(self, slot: str) -> None:
+        super().__init__(f"this shard does not own slot {slot}: it is moving, or the request bypassed the router")
+        self.slot = slot
+
+
 class ProjectStopped(Unavailable):
     """A file of the project could not be read or written. The project closes and reopens on the next request.
 

@@ -5,7 +5,6 @@ File paths never contain these names, so the rules protect people from look-alik
 
 from __future__ import annotations
 
-import hashlib
 import re
 import secrets
 import unicodedata
@@ -14,6 +13,7 @@ from typing import Any
 from .errors import BadRequest, Rejected
 from .json_values import SAFE_INTEGER
 from .model import BUILT_IN_ROLES, MutationId, ValidationError
+from .slots import slot_of_workspace
 
 MAX_BYTES = 200
 MAX_TITLE_CHARACTERS = 300
@@ -51,7 +51,7 @@ def mutation_id(value: Any) -> MutationId | None:
 
 def new_project_id(workspace: str) -> str:
     """A random id. Its first byte depends on the workspace alone, so that a router needs only the id."""
-    return hashlib.sha256(workspace.encode()).hexdigest()[:2] + secrets.token_hex(ID_DIGITS // 2 - 1)
+    return slot_of_workspace(workspace) + secrets.token_hex(ID_DIGITS // 2 - 1)
 
 
 def with_workspace(workspace: str, label: str) -> str:

@@ -22,6 +22,7 @@ from ..config import Limits
 from ..project.project import Project
 from ..project.sql.interactive_transactions import InteractiveTransactions, update_transaction_rights
 from ..replication.node import Node
+from ..shards.shard_links import ShardLinks
 from ..storage.snapshots.signed_urls import Signer
 from ..transfer.export_service import ExportService
 from ..transfer.import_service import ImportService
@@ -48,6 +49,7 @@ class Services:
         metrics: Metrics,
         signer: Signer,
         node: Node,
+        shards: ShardLinks,
         imports: ImportService,
         exports: ExportService,
         scope_files: ScopeFiles,
@@ -62,6 +64,7 @@ class Services:
         self.metrics = metrics
         self.signer = signer
         self.node = node
+        self.shards = shards
         self.imports = imports
         self.exports = exports
         self.scope_files = scope_files

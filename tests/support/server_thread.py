@@ -40,9 +40,11 @@ NOTES: dict[str, Any] = {
 class ServerThread:
     """A running server. `http` sends requests; `open` connects a websocket and waits for the welcome."""
 
-    def __init__(self, data: Path, app: Sharelite | None = None, token: str = "", **options: Any) -> None:
+    def __init__(
+        self, data: Path, app: Sharelite | None = None, token: str = "", port: int = 0, **options: Any
+    ) -> None:
         self.app = app or create_app(data, **options)
-        self._listener = bind_socket("127.0.0.1", 0)
+        self._listener = bind_socket("127.0.0.1", port)
         self.port = self._listener.getsockname()[1]
         self.url = f"http://127.0.0.1:{self.port}"
         self.token = token

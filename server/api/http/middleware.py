@@ -23,6 +23,7 @@ from ...common.errors import BadRequest, ShareliteError
 from ...common.logs import REQUEST_ID, request_id
 from ...common.metrics import Metrics
 from ...config import Settings
+from ...shards.shard_client import MESSAGES_PATH
 from ...sync.sessions.session_actions import TRY_LATER
 from . import error_responses
 from .backend import CLEANUP, IDENTITY
@@ -86,7 +87,8 @@ class RequestGuard:
         hosts = self._settings.hosts
         if not _is_valid_host(host):
             return BadRequest("the Host header is invalid")
-        if hosts is not None and host_name(host) not in hosts:
+        # Shards call each other by their addresses, and sign these requests.
+        if hosts is not None and host_name(host) not in hosts and not scope["path"].startswith(MESSAGES_PATH):
             return HttpError("misdirected", "this host name is not allowed; add it with --name")
         unsafe = scope["type"] == "websocket" or scope["method"] not in SAFE_METHODS
         if unsafe and b"origin" in headers and not self._is_allowed_origin(headers):

@@ -17,7 +17,7 @@ import click
 from rich.console import Console
 from rich.markup import escape
 
-from ...app import InCluster, Sharelite, create_app
+from ...app import InCluster, InShard, ShardTable, Sharelite, create_app
 from ...cluster.cluster_config import ClusterConfig, is_loopback, read_cluster_config
 from ...cluster.raft_port import Member, RaftPort
 from ...common import logs
@@ -104,6 +104,21 @@ def start_service(context: click.Context, option: click.Parameter, log: Path | N
     help="Run as a cluster node with this configuration (see `sharelite cluster --help`).",
 )
 @click.option(
+    "--shard-table",
+    type=click.Path(path_type=Path, exists=True, dir_okay=False),
+    envvar="SHARELITE_SHARD_TABLE",
+    show_envvar=True,
+    help="Run as one of the shards in this table (see `sharelite shards --help`).",
+)
+@click.option(
+    "--shard",
+    "shard_number",
+    type=click.IntRange(0, 255),
+    envvar="SHARELITE_SHARD",
+    show_envvar=True,
+    help="The number of this shard in that table.",
+)
+@click.option(
     "--assets",
     envvar="SHARELITE_ASSETS",
     show_envvar=True,
@@ -173,6 +188,8 @@ def serve(
     personal_workspaces: bool,
     webhook_networks: tuple[IPv4Network | IPv6Network, ...],
     config: Path | None,
+    shard_table: Path | None,
+    shard_number: int | None,
     assets: str | None,
     backup: str | None,
     backup_days: float,
@@ -213,12 +230,24 @@ def serve(
         personal_workspaces=personal_workspaces,
         limits=limits,
         cluster=cluster,
+        shard=_shard(shard_table, shard_number),
         assets=assets,
         backup=backup,
         backup_policy=BackupPolicy(days=backup_days, idle_days=backup_idle_days),
         webhooks=WebhookPolicy(networks=tuple(map(str, webhook_networks))),
     )
     run(app, host, port, "" if keys else "Authentication is disabled: every client has owner access.")
+
+
+def _shard(path: Path | None, number: int | None) -> InShard | None:
+    if path is None and number is None:
+        return None
+    if path is None or number is None:
+        raise CommandFailed("give both --shard and --shard-table, or neither")
+    table = ShardTable(path)
+    if number not in table.addresses:
+        raise CommandFailed(f"{path}: there is no shard {number}; add its addresses to [shards]")
+    return InShard(table, number)
 
 
 def raft_port(config: ClusterConfig, node: NodeIdentity, data: Path, joins: bool) -> RaftPort:

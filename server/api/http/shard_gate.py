@@ -1,0 +1,46 @@
+"""What a shard adds before its routes: it refuses requests for other slots, and answers other shards (SPEC K)."""
+
+from __future__ import annotations
+
+import hashlib
+
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.types import ASGIApp, Receive, Scope, Send
+
+from ...common.errors import Conflict, Unauthenticated
+from ...shards.request_slots import slot_of_request
+from ...shards.shard_client import MAX_MESSAGE_BYTES, MESSAGES_PATH, SIGNATURE_HEADER, signed_digest
+from ...shards.shard_links import InShard
+from . import request_body
+from .backend import Backend, backend
+
+
+class ShardGate:
+    """ASGI middleware."""
+
+    def __init__(self, app: ASGIApp, shard: InShard) -> None:
+        self._app = app
+        self._shard = shard
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        app = self._app
+        server: Backend | None = scope["app"].state.backend if scope["type"] != "lifespan" else None
+        if server is not None:
+            path = scope["path"].removeprefix(scope.get("root_path", ""))
+            method = scope.get("method", "GET")
+            if method == "POST" and path.startswith(MESSAGES_PATH):
+                app = await self._answer(Request(scope, receive), path.removeprefix(MESSAGES_PATH))
+            elif (slot := slot_of_request(method, path)) is not None:
+                server.catalog.slots.require(slot)
+        await app(scope, receive, send)
+
+    async def _answer(self, request: Request, expected: str) -> Response:
+        server = backend(request)
+        digest = signed_digest(self._shard.table.key, request.headers.get(SIGNATURE_HEADER, ""))
+        if expected != str(self._shard.number):
+            raise Conflict(f"it is shard {self._shard.number}, not {expected[:8]}; correct the shard table")
+        body = await request_body.collect(request, MAX_MESSAGE_BYTES, server.settings.limits.body_seconds)
+        if hashlib.sha256(body).hexdigest() != digest:
+            raise Unauthenticated
+        return Response(await server.services.shards.answer(body), media_type="application/msgpack")

@@ -1,0 +1,1 @@
+"""Shards: several servers or clusters that each own some of the workspaces."""

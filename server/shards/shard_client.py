@@ -1,0 +1,121 @@
+"""Sends messages to shards, over their HTTP port. Shards and routers use it.
+
+A request is signed with the key of the shard table. Like the requests that a router relays, it is encrypted only if the
+table has https URLs.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+import time
+from functools import cached_property
+from typing import ClassVar, Generic
+
+import httpx
+import msgspec
+
+from ..cluster.node_links import RemoteError
+from ..cluster.node_messages import AnswerT, ErrorFrame, NodeMessage, decode_answer, decode_reply, request_frame
+from ..common.errors import Unauthenticated, Unavailable
+from .shard_table import ShardTable
+
+#: Followed by the number of the shard that the sender expects there.
+MESSAGES_PATH = "/internal/shards/"
+SIGNATURE_HEADER = "sharelite-signature"
+MAX_MESSAGE_BYTES = 64 << 20
+#: How old a signature may be. This includes the difference of two clocks.
+SIGNATURE_SECONDS = 300
+CONNECT_SECONDS = 2.0
+
+
+class ShardMessage(NodeMessage[AnswerT], Generic[AnswerT], frozen=True):
+    """A request to a shard, declared like a `NodeMessage`. It must be idempotent: without an answer, it is sent to the
+    shard's next node."""
+
+    #: Whether the shard's leader must answer it.
+    needs_leader: ClassVar[bool] = False
+    #: The time for its answer.
+    seconds: ClassVar[float] = 10.0
+
+
+class ShardUnavailable(Unavailable):
+    """No node of a shard has answered, so the request may have had an effect. `details` names addresses: show it only
+    to the operator."""
+
+    def __init__(self, shard: int, details: str) -> None:
+        super().__init__(f"shard {shard} is unavailable")
+        self.shard = shard
+        self.details = details
+
+
+class ShardClient:
+    """Event loop's thread."""
+
+    def __init__(self, table: ShardTable) -> None:
+        self.table = table
+        #: The node of each shard that answered last.
+        self._preferred: dict[int, str] = {}
+
+    @cached_property
+    def _http(self) -> httpx.AsyncClient:
+        return httpx.AsyncClient(trust_env=False, limits=httpx.Limits(max_connections=None))
+
+    async def request(self, shard: int, message: ShardMessage[AnswerT]) -> AnswerT:
+        """Raises ShardUnavailable, and RemoteError with the code of any other error of the handler."""
+        body = msgspec.msgpack.encode(request_frame(0, message))
+        urls = self.table.addresses.get(shard, ())
+        problems = [] if urls else [f"{self.table.path} has no address for it"]
+        for url in sorted(urls, key=lambda url: url != self._preferred.get(shard)):
+            try:
+                answer = await self._send(shard, url, message, body)
+            except Unavailable as problem:
+                problems.append(f"{url}: {problem.why}")
+            else:
+                self._preferred[shard] = url
+                return answer
+        raise ShardUnavailable(shard, "; ".join(problems))
+
+    async def _send(self, shard: int, url: str, message: ShardMessage[AnswerT], body: bytes) -> AnswerT:
+        headers = {SIGNATURE_HEADER: _signature(self.table.key, int(time.time()), hashlib.sha256(body).hexdigest())}
+        timeout = httpx.Timeout(message.seconds, connect=CONNECT_SECONDS)
+        try:
+            response = await self._http.post(
+                f"{url}{MESSAGES_PATH}{shard}", content=body, headers=headers, timeout=timeout
+            )
+            if response.status_code != 200:
+                raise Unavailable(_reason(response))
+            reply = decode_reply(response.content)
+            if not isinstance(reply, ErrorFrame):
+                return decode_answer(message, reply.answer)
+        except (httpx.HTTPError, msgspec.DecodeError) as problem:
+            raise Unavailable(str(problem) or type(problem).__name__) from None
+        raise RemoteError(reply.code, reply.message, reply.retry_after)
+
+    async def close(self) -> None:
+        if "_http" in vars(self):
+            await self._http.aclose()
+
+
+def _reason(response: httpx.Response) -> str:
+    if response.status_code == 401:
+        return "it has another key, or its clock differs by more than five minutes"
+    try:
+        return str(response.json()["error"]["message"])
+    except (ValueError, KeyError, TypeError):
+        return f"it is not a Sharelite server (status {response.status_code})"
+
+
+def _signature(key: bytes, now: int, digest: str) -> str:
+    mac = hmac.digest(key, f"sharelite shard message\n{now}\n{digest}".encode(), hashlib.sha256)
+    return f"{now}.{digest}.{mac.hex()}"
+
+
+def signed_digest(key: bytes, signature: str) -> str:
+    """The SHA-256 that the body of a message must have. Call it before reading the body. Raises Unauthenticated."""
+    signed_at, _, rest = signature.partition(".")
+    digest = rest.partition(".")[0]
+    is_recent = signed_at.isdecimal() and len(signed_at) < 12 and abs(time.time() - int(signed_at)) < SIGNATURE_SECONDS
+    if not is_recent or not hmac.compare_digest(_signature(key, int(signed_at), digest).encode(), signature.encode()):
+        raise Unauthenticated
+    return digest

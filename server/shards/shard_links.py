@@ -1,0 +1,135 @@
+"""Connects a server with the other shards. A server without a table is shard 0, and there are no others."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+from typing import Any, NamedTuple, TypeVar
+
+import msgspec
+from msgspec import Raw
+
+from ..catalog.catalog_records import SlotRecord
+from ..cluster.forwarding import WrongNode
+from ..cluster.node_links import INTERNAL, RemoteError
+from ..cluster.node_messages import (
+    AnswerFrame,
+    AnswerT,
+    ErrorFrame,
+    NodeMessage,
+    decode_answer,
+    decode_reply,
+    decode_request,
+    request_frame,
+)
+from ..common.errors import NotProcessed, ShareliteError, Unavailable
+from ..replication.node import Node
+from .shard_client import ShardClient, ShardMessage, ShardUnavailable
+from .shard_table import ShardTable
+from .slot_map import FetchSlots, SlotMap
+
+logger = logging.getLogger(__name__)
+MessageT = TypeVar("MessageT", bound=ShardMessage[Any])
+
+
+class InShard(NamedTuple):
+    """The configuration of a shard. All nodes of a cluster have the same."""
+
+    table: ShardTable
+    number: int
+
+
+class AnswerShard(NodeMessage[bytes], frozen=True):
+    """To the leader: answer the encoded request of a shard."""
+
+    request: bytes
+
+
+class ShardLinks:
+    """Event loop's thread."""
+
+    def __init__(self, node: Node, shard: InShard | None) -> None:
+        self._node = node
+        self._client = None if shard is None else ShardClient(shard.table)
+        self.table = None if shard is None else shard.table
+        self.me = 0 if shard is None else shard.number
+        self.slot_map = SlotMap(self.numbers, lambda number: self.request(number, FetchSlots()))
+        self._handlers: dict[str, tuple[type[ShardMessage[Any]], Callable[[Any], Awaitable[object]]]] = {}
+        node.links.handle(AnswerShard, self._answer_as_leader)
+        self.handle(FetchSlots, self._handle_slots)
+
+    def numbers(self) -> list[int]:
+        """All shards in order, including this one."""
+        return [self.me] if self.table is None else sorted({self.me, *self.table.addresses})
+
+    def others(self) -> list[int]:
+        return [number for number in self.numbers() if number != self.me]
+
+    def handle(self, message_type: type[MessageT], handler: Callable[[MessageT], Awaitable[object]]) -> None:
+        """Answer a type of message. Its sender is trusted."""
+        self._handlers[message_type.__name__] = (message_type, handler)
+
+    async def request(self, shard: int, message: ShardMessage[AnswerT]) -> AnswerT:
+        """Ask any shard, also this one. Raises ShardUnavailable, and RemoteError with the code of the handler's
+        error."""
+        if self._client is not None and shard != self.me:
+            return await self._client.request(shard, message)
+        try:
+            reply = decode_reply(await self.answer(msgspec.msgpack.encode(request_frame(0, message))))
+        except Unavailable as problem:
+            raise ShardUnavailable(shard, problem.why) from None
+        if isinstance(reply, ErrorFrame):
+            raise RemoteError(reply.code, reply.message, reply.retry_after)
+        return decode_answer(message, reply.answer)
+
+    async def request_others(self, message: ShardMessage[AnswerT]) -> dict[int, AnswerT | ShareliteError]:
+        """The answer or the error of each other shard."""
+
+        async def ask(shard: int) -> AnswerT | ShareliteError:
+            try:
+                return await self.request(shard, message)
+            except ShareliteError as problem:
+                return problem
+
+        others = self.others()
+        return dict(zip(others, await asyncio.gather(*map(ask, others)), strict=True))
+
+    async def answer(self, request: bytes) -> bytes:
+        """The encoded reply to an authenticated request. Raises Unavailable if the sender should try another node."""
+        name = decode_request(request).name
+        if name not in self._handlers:
+            raise Unavailable("it is still starting, or runs an older release")
+        message_type, _ = self._handlers[name]
+        if not message_type.needs_leader:
+            return await self._run_handler(request)
+        try:
+            return await self._node.ask_leader(AnswerShard(request), work_seconds=message_type.seconds)
+        except (NotProcessed, RemoteError):
+            raise Unavailable("it cannot reach the leader of its cluster") from None
+
+    async def _answer_as_leader(self, node: str, message: AnswerShard) -> bytes:
+        if not self._node.leading:
+            raise WrongNode
+        return await self._run_handler(message.request)
+
+    async def _run_handler(self, request: bytes) -> bytes:
+        frame = decode_request(request)
+        reply: AnswerFrame | ErrorFrame
+        try:
+            message_type, handler = self._handlers[frame.name]
+            answer = await handler(msgspec.msgpack.decode(frame.message, type=message_type))
+            reply = AnswerFrame(0, Raw(msgspec.msgpack.encode(answer)))
+        except ShareliteError as problem:
+            reply = ErrorFrame(0, problem.code, str(problem), getattr(problem, "retry_after", None))
+        except Exception:
+            logger.exception("a request of another shard failed", extra={"request": frame.name})
+            reply = ErrorFrame(0, INTERNAL, f"internal error on shard {self.me}; see its log")
+        return msgspec.msgpack.encode(reply)
+
+    async def _handle_slots(self, message: FetchSlots) -> list[SlotRecord]:
+        return list(self._node.catalog.slots.records.values())
+
+    async def close(self) -> None:
+        if self._client is not None:
+            await self._client.close()
