@@ -68,6 +68,7 @@ from .service.authorizer import Authorizer
 from .service.follower_requests import answer_follower
 from .service.leader_sql import SqlForLeader
 from .service.services import Backup, Services
+from .shards.shard_contracts import load_contracts
 from .shards.shard_links import InShard, ShardLinks
 from .shards.shard_table import ShardTable
 from .storage.assets.asset_store import DEFAULT_FOLDER, AssetStore
@@ -365,6 +366,8 @@ class Sharelite(Starlette):
         stack.push_async_callback(exports.close)
         stack.push_async_callback(imports.close)
         imports.expire_regularly()
+        stack.push_async_callback(services.contracts.close)
+        await services.contracts.start()
         jobs: list[LogFollower] = [SnapshotMaintenance(catalog, settings.snapshots, workers.reads), texts]
         jobs += webhooks.jobs
         jobs += [HistoryEraser(catalog), HistoryRetention(catalog, settings.backup_policy.days)]
@@ -409,7 +412,7 @@ class Sharelite(Starlette):
         server = SingleServer(resources)
         try:
             await server.start()
-            await self._put_contracts(server.catalog, self._contracts())
+            await load_contracts(server.catalog, self._contracts(), self._shard)
             yield server, signer(files, data)
         finally:
             await server.close()
@@ -429,7 +432,7 @@ class Sharelite(Starlette):
             node_identity, joins = await resolve_identity(config, node_identity, files, data, links)
             node = ClusterNode(
                 resources, config, member.port(config, node_identity, data, joins), links, self._report_fatal_error,
-                after_election=lambda catalog: self._put_contracts(catalog, contracts),
+                after_election=lambda catalog: load_contracts(catalog, contracts, self._shard),
             )  # fmt: skip
         except BaseException:
             await links.close()
@@ -451,9 +454,3 @@ class Sharelite(Starlette):
         """The contracts in the configured folder. Raises NoContracts, ContractInvalid."""
         folder = self.settings.contracts
         return [] if folder is None else [read(path) for path in contract_files(folder)]
-
-    async def _put_contracts(self, catalog: Catalog, contracts: Iterable[Contract]) -> None:
-        """Store them as the newest versions of their names."""
-        for contract in contracts:
-            record = await catalog.contracts.put(contract.name, contract.document, "contracts")
-            logger.info("contract", extra={"contract": record.name, "version": record.version})

@@ -6,16 +6,15 @@ import asyncio
 import json
 import logging
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
-from dataclasses import replace
 from typing import Any
 
 import apsw
 from msgspec import Struct
 
 from ..common.cancellation import uncancelled
-from ..common.errors import NotFound, NotLeading, NotProcessed, Rejected, ShareliteError
+from ..common.errors import Conflict, NotFound, NotProcessed, Rejected, ShareliteError
 from ..common.model import Operation
 from ..common.names import valid_contract_name
 from ..project.contract_change import UpgradeReport
@@ -42,6 +41,11 @@ class ProjectUpgrade(Struct, frozen=True):
     record: ProjectRecord
     report: UpgradeReport
     looser_roles: tuple[str, ...] = ()
+
+
+async def parse_named(name: str, document: dict[str, Any]) -> Contract:
+    """Raises ContractInvalid, and BadRequest for the name."""
+    return await asyncio.to_thread(Contract.parse, document, valid_contract_name(name))
 
 
 class ContractRegistry:
@@ -76,6 +80,11 @@ class ContractRegistry:
         if record.version == len(versions) + 1:
             self._versions[record.name] = [*versions, record]
 
+    @property
+    def versions(self) -> Mapping[str, Sequence[ContractRecord]]:
+        """All versions in order, by name."""
+        return self._versions
+
     def newest(self) -> Sequence[ContractRecord]:
         """The newest version of each contract."""
         return [versions[-1] for versions in self._versions.values()]
@@ -93,42 +102,50 @@ class ContractRegistry:
 
         Upgrades open projects that use it, if no data is lost. Raises ContractInvalid.
         """
-        record = await self._store(await self._parse(name, document), by)
-        for project in self._open_projects.all():  # the others are upgraded when they are opened
+        record = await self.store(await parse_named(name, document), by)
+        await self.upgrade_open(name)
+        return record
+
+    async def upgrade_open(self, name: str) -> None:
+        """Upgrade the open projects that use a contract, if no data is lost. The others follow when they are opened."""
+        for project in self._open_projects.all():
             user = self._projects.get_any(project.id)
             is_user = user is not None and (user.state, user.contract) == ("ready", name)
             if is_user and self._open_projects.get(project.id) is project:
                 async with self._open_projects.hold(project.id) as opened:
                     await self.upgrade_to_newest(opened, self._projects.get(project.id))
-        return record
 
-    async def _parse(self, name: str, document: dict[str, Any]) -> Contract:
-        return await asyncio.to_thread(Contract.parse, document, valid_contract_name(name))
-
-    async def _store(self, contract: Contract, by: str) -> ContractRecord:
-        name = contract.name
+    @uncancelled
+    async def store(self, contract: Contract, by: str) -> ContractRecord:
+        """Like `put`, but upgrades no project."""
         async with self._put_lock:
-            record = self._next_version(contract, by)
-            if record.version > len(self._versions.get(name, [])):
-                text = json.dumps(record.document, separators=(",", ":"))
-                values = {"hash": record.hash, "document": text, "created": record.created, "by": by}
-                await self._write(by, Operation("i", "contract", (name, record.version), values))
-                self.add(record)
+            record = self.next_version(contract, by)
+            await self._append(record)
         return record
 
     @uncancelled
-    async def push(
-        self, name: str, document: dict[str, Any], by: str, *, dry_run: bool, lose_data: bool
-    ) -> tuple[ContractRecord, Sequence[ProjectUpgrade]]:
-        """Like `put`, but upgrades closed projects too and reports about each project. `lose_data`: also where values
-        are lost. A dry run changes nothing. Raises ContractInvalid, and NotLeading for `lose_data`."""
-        if lose_data and not self._is_leader():
-            raise NotLeading
-        contract = await self._parse(name, document)
-        record = self._next_version(contract, by) if dry_run else await self._store(contract, by)
-        contract = replace(contract, number=record.version)
-        found = [project for project in self._projects.scan(contract=name) if project.state == "ready"]
-        return record, [await self._upgrade(project, contract, by, dry_run, lose_data) for project in found]
+    async def copy(self, record: ContractRecord) -> bool:
+        """Store a version that another shard has, after its predecessors. False if its number has another document."""
+        async with self._put_lock:
+            await self._append(record)
+        return self.get(record.name, record.version).hash == record.hash
+
+    async def _append(self, record: ContractRecord) -> None:
+        if record.version == len(self._versions.get(record.name, [])) + 1:
+            text = json.dumps(record.document, separators=(",", ":"))
+            values = {"hash": record.hash, "document": text, "created": record.created, "by": record.by}
+            await self._write(record.by, Operation("i", "contract", (record.name, record.version), values))
+            self.add(record)
+
+    @uncancelled
+    async def upgrade_all(
+        self, version: ContractRecord, by: str, is_here: Callable[[str], bool], dry_run: bool, lose_data: bool
+    ) -> list[ProjectUpgrade]:
+        """Upgrade the open and closed projects that use a contract, and report about each. `is_here` gets the id of a
+        project. `lose_data`: also where values are lost. A dry run changes nothing, and needs no stored version."""
+        contract = await asyncio.to_thread(Contract.parse, version.document, version.name, version.version)
+        found = [project for project in self._projects.scan(contract=version.name) if project.state == "ready"]
+        return [await self._upgrade(each, contract, by, dry_run, lose_data) for each in found if is_here(each.id)]
 
     async def _upgrade(
         self, record: ProjectRecord, contract: Contract, by: str, dry_run: bool, lose_data: bool
@@ -139,6 +156,8 @@ class ContractRegistry:
         try:
             async with self._hold(record.id) as project:
                 version = project.version
+                if not dry_run and (newest := self.get(contract.name).version) > contract.number:
+                    raise Conflict(f"version {newest} of the contract was pushed meanwhile")
                 looser = tuple(await asyncio.to_thread(looser_roles, project.contract, contract))
                 # A follower only reports. The leader upgrades the project when it has the new contract.
                 report = await project.upgrade(
@@ -159,7 +178,7 @@ class ContractRegistry:
         versions = self._versions.get(contract.name, [])[: contract.number - 1]
         return [(record.hash, record.document) for record in versions]
 
-    def _next_version(self, contract: Contract, by: str) -> ContractRecord:
+    def next_version(self, contract: Contract, by: str) -> ContractRecord:
         """The newest version of a contract if it is identical, otherwise the next one."""
         versions = self._versions.get(contract.name, [])
         if versions and versions[-1].hash == contract.hash:

@@ -25,11 +25,12 @@ PAGE_SIZE = 200
 
 
 class ServerError(CommandFailed):
-    """An error response of a server, or a failed connection, which has no `status`."""
+    """An error response of a server, or a failed connection, which has no `status`. `body`: its JSON object."""
 
-    def __init__(self, message: str, status: int | None = None) -> None:
+    def __init__(self, message: str, status: int | None = None, body: dict[str, Any] | None = None) -> None:
         self.message = message
         self.status = status
+        self.body = body or {}
 
 
 class Download(NamedTuple):
@@ -78,7 +79,7 @@ class RemoteServer:
         else:
             response = self._send(method, path, json=body, timeout=seconds)
         if response.is_error:
-            raise ServerError(_error_text(response), response.status_code)
+            raise ServerError(_error_text(response), response.status_code, _json_body(response))
         return response.json() if response.content else None
 
     def push(self, project: str, body: dict[str, Any]) -> tuple[int, dict[str, Any]]:

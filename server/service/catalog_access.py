@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from ..access.auth import Identity
 from ..catalog.catalog_records import ContractRecord
-from ..catalog.contract_registry import ProjectUpgrade
 from ..catalog.project_index import PageRequest, ProjectSelection
+from ..shards.shard_contracts import StoredContract
 from ..transfer.import_service import Import
 from .permissions import ServerAction, WorkspaceAction, require_action, require_in, role_name_in
 from .project_access import ProjectAccess
@@ -25,14 +25,6 @@ class ProjectListing(NamedTuple):
 
     projects: list[ProjectAccess]
     next: str | None
-
-
-class StoredContract(NamedTuple):
-    """`is_new`: a new version was stored."""
-
-    record: ContractRecord
-    upgrades: Sequence[ProjectUpgrade]
-    is_new: bool
 
 
 class CatalogAccess:
@@ -68,14 +60,13 @@ class CatalogAccess:
     async def push_contract(
         self, name: str, document: dict[str, Any], *, dry_run: bool, lose_data: bool
     ) -> StoredContract:
-        """Store the next version of a contract, and upgrade its projects. Raises as `ContractRegistry.push`."""
+        """Store the next version of a contract, and upgrade its projects. Raises as `ShardContracts.push`."""
         require_action(self._identity, ServerAction.MANAGE_CONTRACTS)
-        contracts = self._catalog.contracts
-        before = {record.hash for record in contracts.newest() if record.name == name}
-        record, upgrades = await contracts.push(name, document, self._user, dry_run=dry_run, lose_data=lose_data)
+        stored = await self._services.contracts.push(name, document, self._user, dry_run=dry_run, lose_data=lose_data)
         if not dry_run:
-            logger.info("contract stored", extra={"contract": name, "version": record.version, "user": self._user})
-        return StoredContract(record, upgrades, not dry_run and record.hash not in before)
+            extra = {"contract": name, "version": stored.record.version, "user": self._user}
+            logger.info("contract stored", extra=extra)
+        return stored
 
     def imports(self) -> list[Import]:
         """The caller's own imports."""

@@ -22,6 +22,7 @@ from ..config import Limits
 from ..project.project import Project
 from ..project.sql.interactive_transactions import InteractiveTransactions, update_transaction_rights
 from ..replication.node import Node
+from ..shards.shard_contracts import ShardContracts
 from ..shards.shard_links import ShardLinks
 from ..storage.snapshots.signed_urls import Signer
 from ..transfer.export_service import ExportService
@@ -65,6 +66,7 @@ class Services:
         self.signer = signer
         self.node = node
         self.shards = shards
+        self.contracts = ShardContracts(node, shards)
         self.imports = imports
         self.exports = exports
         self.scope_files = scope_files

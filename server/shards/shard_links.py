@@ -31,6 +31,8 @@ from .slot_map import FetchSlots, SlotMap
 
 logger = logging.getLogger(__name__)
 MessageT = TypeVar("MessageT", bound=ShardMessage[Any])
+#: The time between two checks of a shard that works on a long request.
+PING_SECONDS = 5.0
 
 
 class InShard(NamedTuple):
@@ -46,6 +48,10 @@ class AnswerShard(NodeMessage[bytes], frozen=True):
     request: bytes
 
 
+class PingShard(ShardMessage[None], frozen=True):
+    """Any node that runs answers it."""
+
+
 class ShardLinks:
     """Event loop's thread."""
 
@@ -58,6 +64,7 @@ class ShardLinks:
         self._handlers: dict[str, tuple[type[ShardMessage[Any]], Callable[[Any], Awaitable[object]]]] = {}
         node.links.handle(AnswerShard, self._answer_as_leader)
         self.handle(FetchSlots, self._handle_slots)
+        self.handle(PingShard, lambda _: asyncio.sleep(0))
 
     def numbers(self) -> list[int]:
         """All shards in order, including this one."""
@@ -82,6 +89,16 @@ class ShardLinks:
         if isinstance(reply, ErrorFrame):
             raise RemoteError(reply.code, reply.message, reply.retry_after)
         return decode_answer(message, reply.answer)
+
+    async def request_while_alive(self, shard: int, message: ShardMessage[AnswerT]) -> AnswerT:
+        """Like `request`, for work that can take long. It gives up as soon as the shard answers nothing else."""
+        asking = asyncio.create_task(self.request(shard, message))
+        try:
+            while not (await asyncio.wait([asking], timeout=PING_SECONDS))[0]:
+                await self.request(shard, PingShard())
+            return asking.result()
+        finally:
+            asking.cancel()
 
     async def request_others(self, message: ShardMessage[AnswerT]) -> dict[int, AnswerT | ShareliteError]:
         """The answer or the error of each other shard."""

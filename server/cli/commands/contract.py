@@ -25,6 +25,7 @@ from ..options import RoleOrRules
 from ..remote_server import (
     DEFAULT_URL,
     RemoteServer,
+    ServerError,
     error_line,
     pass_server,
     project_argument,
@@ -120,19 +121,21 @@ def push(server: RemoteServer, file: Path, name: str | None, dry_run: bool, yes:
     """Upload a contract to the server and upgrade the projects that use it.
 
     If a project would lose values, or has rows that the new contract does not allow, the command shows them and changes
-    nothing. Its exit status is then 1. With --yes, it is 1 if a project could not be upgraded.
+    nothing. Its exit status is then 1. With --yes, it is 1 if a project could not be upgraded. The same applies to the
+    projects of a shard that is unavailable.
 
     A project that is not upgraded also keeps the rules of its roles. The command names it if those may allow more.
     """
     found = read(file)
     path = f"/v1/contracts/{quote(name or found.name, safe='')}"
     plan = server.request("PUT", f"{path}?dry_run=true", found.document, None)
-    needs_decision = any(each["problem"] or each["losses"] for each in plan["projects"]) and not yes
+    is_safe = "missing" not in plan and not any(each["problem"] or each["losses"] for each in plan["projects"])
+    needs_decision = not is_safe and not yes
     is_done = not dry_run and not needs_decision
-    done = server.request("PUT", f"{path}?lose_data={str(yes).lower()}", found.document, None) if is_done else plan
+    done = _push(server, f"{path}?lose_data={str(yes).lower()}", found.document) if is_done else plan
     invalid = [each for each in done["projects"] if each["problem"]]
-    failed = {each["id"] for each in invalid}
-    valid = [each for each in plan["projects"] if each["summary"] and each["id"] not in failed]
+    succeeded = {each["id"] for each in done["projects"] if not each["problem"]}
+    valid = [each for each in plan["projects"] if each["summary"] and each["id"] in succeeded]
     lossy = [each for each in valid if each["losses"]]
     changed = [each for each in valid if not each["losses"]]
     if as_json:
@@ -142,13 +145,18 @@ def push(server: RemoteServer, file: Path, name: str | None, dry_run: bool, yes:
         for line in dict.fromkeys(line for each in plan["projects"] for line in each["summary"]):
             click.echo(f"  {line}")
         _print_projects("upgraded" if is_done else "can be upgraded", changed)
-        if plan["projects"] and not (valid or invalid):
+        if plan["projects"] and not (valid or invalid or "missing" in done):
             click.echo("All projects have this contract already.")
         _print_projects("upgraded, with losses" if is_done else "would lose values", lossy, is_done)
         _print_projects(
             "not upgraded, because of invalid rows" if is_done else "with rows that the contract forbids", invalid
         )
         _print_looser_rules([each for each in done["projects"] if each["looser_roles"]])
+    if "error" in done:
+        raise CommandFailed(done["error"]["message"])
+    if "missing" in done:
+        what = "Push again when all are available, or add --yes to upgrade the others now"
+        raise CommandFailed(f"not all projects were checked: {done['missing']['message']}. Nothing was changed. {what}")
     if needs_decision and not as_json:
         options = [] if server.url == os.environ.get("SHARELITE_URL", DEFAULT_URL) else ["--url", server.url]
         command = ["sharelite", "contract", *options, "push", str(file), *(["--name", name] if name else []), "--yes"]
@@ -158,6 +166,16 @@ def push(server: RemoteServer, file: Path, name: str | None, dry_run: bool, yes:
             click.echo(f"To {what}{' and lose these values' if lossy else ''}:\n  {shlex.join(command)}")
     if needs_decision or invalid:
         raise click.exceptions.Exit(1)
+
+
+def _push(server: RemoteServer, path: str, document: dict[str, Any]) -> dict[str, Any]:
+    """The report of a push, also of one that has missed a shard."""
+    try:
+        return dict(server.request("PUT", path, document, None))
+    except ServerError as problem:
+        if "missing" not in problem.body:
+            raise
+        return problem.body
 
 
 def _print_looser_rules(projects: list[dict[str, Any]]) -> None:

@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 
 from sharelite.catalog.catalog import Catalog
 from sharelite.catalog.catalog_records import ProjectSettings
+from sharelite.catalog.contract_registry import ProjectUpgrade
 from sharelite.catalog.project_folders import RESTORE_FOLDER
 from sharelite.common.errors import AlreadyExists, NotFound, Rejected
 from sharelite.common.model import Edit, Mutation, Operation
@@ -48,6 +49,13 @@ async def use(catalog: Catalog, project: str) -> int:
     """Hold a project for a moment. Returns its version."""
     async with catalog.hold(project) as opened:
         return opened.version
+
+
+async def push(catalog: Catalog, document: dict[str, Any], dry_run: bool, lose_data: bool) -> list[ProjectUpgrade]:
+    contracts = catalog.contracts
+    contract = Contract.parse(document, "scene")
+    version = contracts.next_version(contract, "ann") if dry_run else await contracts.store(contract, "ann")
+    return await contracts.upgrade_all(version, "ann", lambda _: True, dry_run, lose_data)
 
 
 def test_a_project_survives_a_restart(tmp_path: Path) -> None:
@@ -237,11 +245,11 @@ def test_a_destructive_contract_requires_a_migration(tmp_path: Path) -> None:  #
             await project.mutate(Mutation("ann", Edit((Operation("u", "scene", (1,), {"title": "x"}),))))
             await catalog.contracts.put("scene", narrower, "ann")
             assert project.version == 2
-            _, (planned,) = await catalog.contracts.push("scene", narrower, "ann", dry_run=True, lose_data=False)
+            (planned,) = await push(catalog, narrower, dry_run=True, lose_data=False)
             assert planned.report.losses == ("scene.title: 1 value cannot be kept",) and project.version == 2
-            _, (rejected,) = await catalog.contracts.push("scene", narrower, "ann", dry_run=False, lose_data=False)
+            (rejected,) = await push(catalog, narrower, dry_run=False, lose_data=False)
             assert rejected.report.problem is not None and project.version == 2
-            _, (done,) = await catalog.contracts.push("scene", narrower, "ann", dry_run=False, lose_data=True)
+            (done,) = await push(catalog, narrower, dry_run=False, lose_data=True)
             assert done.report.problem is None and project.version == 3
 
     run(tmp_path, scenario)
@@ -291,7 +299,7 @@ def test_an_unopenable_project_does_not_stop_a_migration(tmp_path: Path) -> None
 
     async def scenario(catalog: Catalog) -> None:
         another = {**SCENE, "title": "another"}
-        _, done = await catalog.contracts.push("scene", another, "ann", dry_run=False, lose_data=False)
+        done = await push(catalog, another, dry_run=False, lose_data=False)
         problems = {one.record.name: one.report.problem for one in done}
         assert problems["whole"] is None and "log.db" in str(problems["broken"])
         assert (tmp_path / "projects" / broken / "data.db").exists()

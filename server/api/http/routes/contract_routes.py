@@ -8,9 +8,12 @@ from msgspec import Struct
 from msgspec.structs import asdict
 
 from ....catalog.catalog_records import ContractRecord
+from ....common.errors import Unavailable
 from ....common.model import ValidationError
 from ....service.permissions import ServerAction
+from ....shards.slot_coverage import Missing
 from ..api_route import RouteCall, RouteList
+from ..error_responses import ErrorDetails
 from ..request_body import VersionQuery
 
 routes = RouteList()
@@ -64,8 +67,13 @@ class PushedProject(Struct):
     looser_roles: tuple[str, ...]
 
 
-class PushedContract(ContractInfo):
+class PushedContract(ContractInfo, omit_defaults=True):
+    """`missing`: the shards and slots whose projects were not reached. Unless this is a dry run, `error` then says that
+    the push must be repeated."""
+
     projects: list[PushedProject]
+    missing: Missing | None = None
+    error: ErrorDetails | None = None
 
 
 @routes.get("/v1/contracts", ServerAction.READ_CONTRACTS)
@@ -84,7 +92,8 @@ async def get_contract(call: RouteCall, query: VersionQuery) -> ContractRecord:
 async def put_contract(call: RouteCall, body: dict[str, Any], query: ContractPush) -> PushedContract:
     """Store a document as the next version of a contract, and upgrade the projects that use it.
 
-    The status is 200 if it is the current version already, otherwise 201.
+    The status is 200 if it is the current version already, otherwise 201. It is 503 if a shard was not reached; the
+    response then also lists the projects of the other shards.
     """
     name = call.request.path_params["name"]
     stored = await call.catalog.push_contract(name, body, dry_run=query.dry_run, lose_data=query.lose_data)
@@ -94,4 +103,9 @@ async def put_contract(call: RouteCall, body: dict[str, Any], query: ContractPus
         record = each.record
         names = (record.id, record.workspace, record.shown_title, record.name)
         projects.append(PushedProject(*names, **asdict(each.report), looser_roles=each.looser_roles))
-    return PushedContract(**asdict(ContractInfo.of(stored.record)), projects=projects)
+    pushed = PushedContract(**asdict(ContractInfo.of(stored.record)), projects=projects, missing=stored.missing)
+    if stored.missing is not None and not query.dry_run:
+        call.status = 503
+        why = "Projects there may keep the former contract and its access rules; push again"
+        pushed.error = ErrorDetails(Unavailable.code, f"the push is incomplete: {stored.missing.message}. {why}", ())
+    return pushed
