@@ -11,7 +11,7 @@ import threading
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import nullcontext
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any
 
 import httptools
@@ -19,10 +19,13 @@ import uvicorn
 from starlette.types import ASGIApp
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
-from websockets.frames import Frame
+from websockets.frames import Frame, Opcode
+from websockets.http11 import Request
+from websockets.protocol import State
 
 from ..api.http import error_responses
 from ..api.http.request_body import DISCARD_BODY
+from ..api.websocket.live_connection import TRY_SEND
 from ..config import KIB, Limits
 from ..platforms import system
 from ..processes.budget import FREE_BYTES
@@ -65,7 +68,10 @@ class _LimitedReads(asyncio.BufferedProtocol):
         return self._buffer[: self._protocol.read_size]
 
     def buffer_updated(self, nbytes: int) -> None:
-        self._protocol.data_received(bytes(self._buffer[:nbytes]))
+        # Windows' event loop delivers one read in several calls, and an upgrade may replace the protocol between them.
+        current = self._protocol.transport.get_protocol()
+        receiver = current if isinstance(current, WebSocketsSansIOProtocol) else self._protocol
+        receiver.data_received(bytes(self._buffer[:nbytes]))
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._protocol.connection_lost(exc)
@@ -224,7 +230,7 @@ class HttpProtocol(HttpToolsProtocol):
 
 
 class WebsocketProtocol(WebSocketsSansIOProtocol):
-    """Websockets with limits for tiny frames, pings, and clients that do not read."""
+    """Websockets with limits for tiny frames, pings, and clients that do not read, and with the extension `TRY_SEND`."""
 
     _unparsed = b""
     #: Bytes received since the application last had all complete messages.
@@ -239,6 +245,17 @@ class WebsocketProtocol(WebSocketsSansIOProtocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self._limit.remove(self.transport)
         super().connection_lost(exc)
+
+    def handle_connect(self, event: Request) -> None:
+        super().handle_connect(event)
+        if not self.close_sent:
+            self.scope["extensions"][TRY_SEND] = {"send": self._try_send}
+
+    def _try_send(self, text: str) -> bool:
+        if not self.writable.is_set() or self.conn.state is not State.OPEN or self.transport.is_closing():
+            return False
+        self.transport.write(_text_frame(text))
+        return True
 
     def data_received(self, data: bytes) -> None:
         self._received = self._unprocessed() + len(data)
@@ -306,6 +323,12 @@ class WebsocketProtocol(WebSocketsSansIOProtocol):
     def _fail(self, code: int, reason: str) -> None:
         self.conn.fail(code, reason)
         self.handle_parser_exception()
+
+
+@lru_cache(maxsize=8)
+def _text_frame(text: str) -> bytes:
+    """The clients of a project get the same few messages, one client after the other."""
+    return Frame(Opcode.TEXT, text.encode()).serialize(mask=False)
 
 
 class HttpServer(uvicorn.Server):

@@ -4,11 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from contextlib import closing, suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, closing, suppress
 from typing import Any
 
 import pytest
+from starlette.types import ASGIApp
+from websockets.asyncio.client import connect
 
+from bench.raw import text_frame
+from sharelite.api.websocket.live_connection import TRY_SEND
 from sharelite.cli.commands.serve import bind_socket
 from sharelite.cli.http_server import HttpServer, uvicorn_config
 from sharelite.config import Limits
@@ -104,3 +109,75 @@ async def _send_until_disconnected(data: bytes) -> None:
         writer.close()
         server.should_exit = server.force_exit = True
         await serving
+
+
+@asynccontextmanager
+async def running(app: ASGIApp) -> AsyncIterator[tuple[HttpServer, int]]:
+    """The server and its port."""
+    ready = asyncio.Event()
+    server = HttpServer(uvicorn_config(app, lifespan="off"), ready.set, lambda: asyncio.sleep(0))
+    with closing(bind_socket("127.0.0.1", 0)) as listener:
+        task = asyncio.create_task(server.serve([listener]))
+        await ready.wait()
+        try:
+            async with asyncio.timeout(60):
+                yield server, listener.getsockname()[1]
+        finally:
+            server.should_exit = server.force_exit = True
+            await task
+
+
+def test_a_message_is_sent_at_once_only_while_the_socket_is_open_and_has_room() -> None:  # W10
+    async def run() -> None:
+        sent: list[str] = []
+        outside: list[bool] = []
+        full = asyncio.Event()
+
+        async def app(scope: Any, receive: Any, send: Any) -> None:
+            try_send = scope["extensions"][TRY_SEND]["send"]
+            outside.append(try_send("before the handshake"))
+            await send({"type": "websocket.accept"})
+            while len(sent) < 1000 and try_send(text := f"{len(sent)} " + "字" * 30_000):
+                sent.append(text)
+            full.set()
+            await send({"type": "websocket.send", "text": "last"})
+            await send({"type": "websocket.close"})
+            outside.append(try_send("after closing"))
+
+        async with running(app) as (_, port), connect(f"ws://127.0.0.1:{port}") as client:
+            await full.wait()
+            assert 0 < len(sent) < 1000
+            assert [message async for message in client] == [*sent, "last"]
+        assert outside == [False, False]
+
+    asyncio.run(run())
+
+
+def test_frames_that_are_read_together_with_the_handshake_reach_the_websocket() -> None:
+    """Windows' event loop reads first, and then fills as many buffers of the same protocol as that needs."""
+
+    async def run() -> None:
+        received = asyncio.Queue[Any]()
+
+        async def app(scope: Any, receive: Any, send: Any) -> None:
+            await receive()
+            await send({"type": "websocket.accept"})
+            received.put_nowait(await receive())
+
+        async with running(app) as (server, port):
+            _, writer = await asyncio.open_connection("127.0.0.1", port)
+            while not server.server_state.connections:
+                await asyncio.sleep(0.01)
+            [connection] = server.server_state.connections
+            protocol: Any = connection.transport.get_protocol()
+            data = UPGRADE + text_frame(b"x" * 50_000)
+            while data:
+                buffer = protocol.get_buffer(len(data))
+                size = min(len(buffer), len(data))
+                buffer[:size] = data[:size]
+                protocol.buffer_updated(size)
+                data = data[size:]
+            assert await received.get() == {"type": "websocket.receive", "text": "x" * 50_000}
+            writer.close()
+
+    asyncio.run(run())

@@ -233,6 +233,32 @@ def test_a_client_that_never_reads_is_disconnected_without_delaying_others(tmp_p
             assert ws.receive()["type"] == "pong"
 
 
+def test_a_client_whose_socket_was_full_gets_all_commits_in_order(server: ServerThread, project: str) -> None:  # F1
+    with closing(raw(server)) as wire:
+        wire.sendall(upgrade(server.port, project) + hello(secrets.token_hex(16)))
+        frames = Frames()
+        while not frames.feed(wire.recv(65536)):  # the welcome
+            pass
+        for number in range(40):
+            last = store(server, project, str(number % 10) * 200_000)
+        found: list[int] = []
+        while last not in found:
+            messages = [json.loads(payload) for opcode, payload in frames.feed(wire.recv(1 << 20)) if opcode == 1]
+            found += [commit["v"] for message in messages for commit in message["commits"]]
+    assert found == list(range(2, last + 1))
+
+
+def test_clients_get_commits_from_an_asgi_server_without_our_extension(
+    server: ServerThread, project: str, monkeypatch: pytest.MonkeyPatch
+) -> None:  # F1
+    monkeypatch.setattr(http_server, "TRY_SEND", "another extension")
+    with ExitStack() as stack:
+        sockets = [stack.enter_context(server.open(project)) for _ in range(12)]
+        for number, ws in enumerate(sockets):
+            ws.push(f"n{number}", text="x")
+        assert [versions(ws, 13) for ws in sockets] == [list(range(2, 14))] * 12
+
+
 def test_a_client_without_hello_is_disconnected(tmp_path: Path) -> None:  # W5
     with ServerThread(tmp_path / "data", limits=Limits(hello_seconds=0.2)) as server, closing(raw(server)) as wire:
         wire.sendall(upgrade(server.port, server.project()))

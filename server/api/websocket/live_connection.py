@@ -1,13 +1,14 @@
 """One websocket: a receiving task, a sending task, and the session between them.
 
 The sender has only a cursor into the changefeed, so a slow client does not delay others. A mutation needs no task of
-its own.
+its own. Neither does a message to a client that keeps up, if the ASGI server has the extension `TRY_SEND`.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable
 from contextlib import AsyncExitStack, suppress
 from functools import partial
 from typing import TYPE_CHECKING
@@ -43,6 +44,9 @@ if TYPE_CHECKING:
     from .websockets import WebSockets
 
 logger = logging.getLogger(__name__)
+#: An ASGI extension of our HTTP server. Its function `send(text)` sends a message at once and returns True, or does
+#: nothing and returns False if ASGI's `send` would wait or fail.
+TRY_SEND = "sharelite.websocket.try_send"
 
 
 class CannotOpen(ShareliteError):
@@ -70,7 +74,10 @@ class LiveConnection:
         self._stack = AsyncExitStack()
         self._room: ProjectRoom | None = None
         self._scope_memory: Reservation | None = None
-        self._waiter: asyncio.Future[None] | None = None
+        extension = (websocket.scope.get("extensions") or {}).get(TRY_SEND)
+        self._try_send: Callable[[str], bool] | None = extension["send"] if extension else None
+        #: Pending while the sender is idle. Its result is an item that `flush` has taken and could not send.
+        self._waiter: asyncio.Future[str | ReadLog | CloseSession | None] | None = None
         self._capacity: asyncio.Future[None] | None = None
         self._sending_since = 0.0
         self._dropped = False
@@ -97,6 +104,25 @@ class LiveConnection:
         """Let the sender check for new messages."""
         if self._waiter is not None and not self._waiter.done():
             self._waiter.set_result(None)
+
+    def flush(self) -> None:
+        """Like `wake`, but send at once what needs no waiting. Waking a task for each client doubles the cost."""
+        waiter = self._waiter
+        try_send = self._try_send
+        if waiter is None or waiter.done():
+            return
+        if try_send is None:
+            waiter.set_result(None)
+            return
+        try:
+            while type(item := self.session.take()) is str and try_send(item):
+                pass
+        except Exception as problem:  # it ends this connection, and the caller goes on to the others
+            waiter.set_exception(problem)
+            return
+        self._resume_reading()
+        if item is not None:
+            waiter.set_result(item)
 
     def tick(self, now: float) -> None:
         if type(self.session.tick(now)) is WakeSessions:
@@ -296,8 +322,8 @@ class LiveConnection:
             self._resume_reading()
             if item is None:
                 self._waiter = self._loop.create_future()
-                await self._waiter
-            elif type(item) is str:
+                item = await self._waiter
+            if type(item) is str:
                 await self._send(item)
             elif type(item) is ReadLog:
                 await self._read_log(item.after)

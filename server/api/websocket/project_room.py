@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 #: Shorter pauses are skipped, because the timers of the event loop are not precise enough.
 MIN_PAUSE = 0.001
 #: Clients that are served in one iteration of the event loop.
-CLIENTS_PER_ITERATION = 4
+CLIENTS_PER_ITERATION = 8
 #: Processor time for binding scopes again after a change of rights. The remaining clients reconnect, and so take turns.
 RIGHTS_SECONDS = 0.5
 
@@ -172,7 +172,7 @@ class ProjectRoom:
             self._loop.call_later(wait, self._start_pass)
 
     def _start_pass(self) -> None:
-        """Wake the senders that are due. They run next, in this order, followed by `_finish_pass`."""
+        """Serve the clients that are due. `_finish_pass` follows the last of them."""
         self._scheduled = False
         self._in_pass = True
         self._started = self._loop.time()
@@ -181,12 +181,13 @@ class ProjectRoom:
         workspace = self.project.workspace
         connections = list(self.connections if self._due is None else self._due)
         self._due = set()
-        _wake(connections[:CLIENTS_PER_ITERATION])
+        # Not at once: the sessions first get the outcomes of this batch, so that rejections precede later commits.
+        self._loop.call_soon(_flush, connections[:CLIENTS_PER_ITERATION])
         if len(connections) <= CLIENTS_PER_ITERATION:
             self._loop.call_soon(self._finish_pass)
             return
         for start in range(CLIENTS_PER_ITERATION, len(connections), CLIENTS_PER_ITERATION):
-            shares.run(project, partial(_wake, connections[start : start + CLIENTS_PER_ITERATION]), workspace)
+            shares.run(project, partial(_flush, connections[start : start + CLIENTS_PER_ITERATION]), workspace)
         shares.run(project, partial(self._loop.call_soon, self._finish_pass), workspace)
 
     def _finish_pass(self) -> None:
@@ -199,6 +200,6 @@ class ProjectRoom:
             self._schedule()
 
 
-def _wake(connections: Iterable[LiveConnection]) -> None:
+def _flush(connections: Iterable[LiveConnection]) -> None:
     for connection in connections:
-        connection.wake()
+        connection.flush()
