@@ -6,6 +6,7 @@ import json
 import subprocess
 import time
 import urllib.request
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -56,6 +57,17 @@ def cpu_seconds_with_children(pid: int) -> float:
         with suppress(OSError):  # it has just ended
             seconds += cpu_seconds(int(child))
     return seconds
+
+
+async def cpu_microseconds(pid: int, work: Callable[[], Awaitable[int]]) -> float:
+    """The processor time of a process for one operation of `work`, which returns their number."""
+    before = cpu_seconds(pid)
+    count = await work()
+    return 1e6 * (cpu_seconds(pid) - before) / count
+
+
+def ratios(values: Sequence[float], baselines: Sequence[float]) -> tuple[float, ...]:
+    return tuple(value / baseline for value, baseline in zip(values, baselines, strict=True))
 
 
 def download(server: RunningServer, path: str) -> bytes:

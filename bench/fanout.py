@@ -7,12 +7,14 @@ path: push, dry run, sync, apply, publish, socket.
 from __future__ import annotations
 
 import asyncio
+import itertools
 import re
 import time
+from collections.abc import Callable, Sequence
 
 import uvloop
 
-from tests.support.server_process import RunningServer
+from tests.support.server_process import TIMEOUT, RunningServer
 
 from . import common
 from .figure import Bench, Figure, quantile
@@ -21,6 +23,8 @@ from .raw import AsyncWebSocket, connect, new_client, push
 STAMP = re.compile(rb'\{"c0":(\d+)\},\{')
 RATE = 60
 SECONDS = 10
+#: The subscribers of a `Broadcast`.
+AUDIENCE = 200
 
 
 def measure(bench: Bench) -> list[Figure]:
@@ -97,3 +101,47 @@ async def send_at_rate(writer: AsyncWebSocket, client: str, counters: range) -> 
         await asyncio.sleep(start + number / RATE - time.perf_counter())
         writer.transport.write(push(client, counter, common.set_value(0, 0, time.perf_counter_ns())))
     await asyncio.sleep(0.5)
+
+
+class Broadcast:
+    """A writer and its subscribers. Each edit waits until all have the one before, so that no two share a message."""
+
+    def __init__(
+        self, writer: AsyncWebSocket, subscribers: Sequence[AsyncWebSocket], edit: Callable[[int], bytes]
+    ) -> None:
+        """`edit` returns the frame of the edit with this number."""
+        self._writer = writer
+        self._subscribers = subscribers
+        self._edit = edit
+        self._numbers = itertools.count(1)
+        self._missing = 0
+        self._delivered = asyncio.Event()
+        writer.on_message = lambda message: None
+        for ws in subscribers:
+            ws.on_message = self._received
+
+    async def send(self, edits: int) -> int:
+        """Returns the number of messages that the subscribers received."""
+        for _ in range(edits):
+            assert self._missing == 0, "a subscriber got a message that was not an edit"
+            self._missing = len(self._subscribers)
+            self._delivered.clear()
+            self._writer.transport.write(self._edit(next(self._numbers)))
+            await asyncio.wait_for(self._delivered.wait(), TIMEOUT)
+        return edits * len(self._subscribers)
+
+    def hang_up(self) -> None:
+        for ws in (self._writer, *self._subscribers):
+            ws.hang_up()
+
+    def _received(self, message: bytes) -> None:
+        self._missing -= 1
+        if not self._missing:
+            self._delivered.set()
+
+
+async def open_broadcast(server: RunningServer, project: str) -> Broadcast:
+    subscribers = [await connect(server.port, project, new_client()) for _ in range(AUDIENCE)]
+    client = new_client()
+    writer = await connect(server.port, project, client)
+    return Broadcast(writer, subscribers, lambda number: push(client, number, common.set_value(0, 0, number)))

@@ -29,6 +29,10 @@ def text_frame(payload: bytes) -> bytes:
     return head + b"\0\0\0\0" + payload
 
 
+def binary_frame(payload: bytes) -> bytes:
+    return b"\x82" + text_frame(payload)[1:]
+
+
 def pong(payload: bytes) -> bytes:
     """The response to a ping: the same payload."""
     return bytes((0x8A, 0x80 | len(payload))) + b"\0\0\0\0" + payload
@@ -91,7 +95,7 @@ class Frames:
 
 
 class AsyncWebSocket(asyncio.Protocol):
-    """One connection on the event loop. `on_message` receives each text message as bytes."""
+    """One connection on the event loop. `on_message` receives each message as bytes."""
 
     transport: asyncio.Transport
 
@@ -106,7 +110,7 @@ class AsyncWebSocket(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         for opcode, payload in self._frames.feed(data):
-            if opcode == 1:
+            if opcode in (1, 2):
                 self.on_message(payload)
             elif opcode == 9:
                 self.transport.write(pong(payload))
