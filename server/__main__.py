@@ -22,6 +22,7 @@ from .common.errors import ShareliteError
 COMMANDS = {
     "serve": "Start a server on a data directory.",
     "cluster": "Set up a cluster, show its status, change its members.",
+    "shards": "Set up shards, show their status, add and drain them.",
     "demo": "Start the demo: an editor for building sites.",
     "contract": "Check contracts, push them to a server and upgrade its projects.",
     "projects": "List, create, fork, change and delete projects.",
@@ -42,8 +43,8 @@ COMMANDS = {
 }
 
 
-#: Commands whose module or function has another name: `import` is a Python keyword.
-MODULES = {"import": ("import_files", "import_")}
+#: Commands whose module or function has another name. `import` is a Python keyword.
+MODULES = {"import": ("import_files", "import_"), "shards": ("shards.shard_commands", "shards")}
 
 
 class LazyGroup(click.Group):

@@ -70,6 +70,7 @@ from .service.leader_sql import SqlForLeader
 from .service.services import Backup, Services
 from .shards.shard_contracts import load_contracts
 from .shards.shard_links import InShard, ShardLinks
+from .shards.shard_reports import ShardReporter
 from .shards.shard_table import ShardTable
 from .storage.assets.asset_store import DEFAULT_FOLDER, AssetStore
 from .storage.directory_lock import DirectoryLock
@@ -347,6 +348,7 @@ class Sharelite(Starlette):
         authorizer = Authorizer(self._authenticate, catalog, settings.limits, settings.personal_workspaces)
         shards = ShardLinks(node, self._shard)
         stack.push_async_callback(shards.close)
+        ShardReporter(node, shards)
         services = Services(
             catalog, authorizer, self.metrics, signer, node, shards, imports, exports, scope_files, assets, texts,
             backup, webhooks, settings.limits,

@@ -1,4 +1,4 @@
-"""One caller's access to the operation of the server: cluster, backup, readiness and metrics."""
+"""One caller's access to the operation of the server: cluster, shards, backup, readiness and metrics."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from ..backup.restore_point import RestorePoint
 from ..catalog.project_index import PageRequest, ProjectSelection
 from ..common.errors import ShareliteError, Unavailable
 from ..replication.node import ClusterStatus, Node
+from ..shards.shard_admin import ShardAdmin
 from .permissions import ServerAction, is_allowed, require_action
 from .services import Backup, Services
 
@@ -17,6 +18,11 @@ from .services import Backup, Services
 class NoBackup(ShareliteError):
     code = "not_found"
     message = "this server has no backup; start it with --backup"
+
+
+class NoShards(ShareliteError):
+    code = "not_found"
+    message = "this server is not a shard; start it with --shards, or with --shard and --shard-table"
 
 
 class BackupProgress(Struct):
@@ -80,6 +86,15 @@ class OperatorAccess:
     def _node(self, action: ServerAction) -> Node:
         require_action(self._identity, action)
         return self._services.node
+
+    @property
+    def shards(self) -> ShardAdmin:
+        """Raises NoShards."""
+        require_action(self._identity, ServerAction.MANAGE_SHARDS)
+        links = self._services.shards
+        if links.table is None:
+            raise NoShards
+        return ShardAdmin(links.table, links.request)
 
     async def backup_status(self, request: PageRequest) -> BackupStatus:
         backup = self._backup()

@@ -83,6 +83,7 @@ class ServerAction(Enum):
     READ_CONTRACTS = "member", "read named contracts"
     MANAGE_CONTRACTS = "admin", "push contracts"
     MANAGE_CLUSTER = "admin", "get the state of the cluster, remove nodes, and transfer leadership"
+    MANAGE_SHARDS = "admin", "get the state of the shards, and move slots between them"
     MANAGE_BACKUP = "admin", "get the state of the backup, and restore projects"
     MONITOR = "admin", "read metrics, and why the server is not ready"
 

@@ -22,8 +22,10 @@ from pathlib import Path
 import msgspec
 from msgspec import Struct
 
-from ..cluster.cluster_config import URL, InvalidClusterConfig, read_key
+from ..cluster.cluster_config import URL, InvalidClusterConfig, new_key, read_key
 from ..common.slots import SLOTS
+from ..platforms import system
+from ..storage.files import Files
 
 logger = logging.getLogger(__name__)
 KEY_VARIABLE = "SHARELITE_SHARDS_KEY"
@@ -46,7 +48,7 @@ class ShardTable:
 
     def __init__(self, path: Path) -> None:
         self.path = path
-        self._text = path.read_bytes()
+        self._text = _read(path)
         file = _parse(path, self._text)
         self.key = read_key(path, file.key, file.key_file, KEY_VARIABLE, os.environ)
         self._addresses = file.shards
@@ -61,7 +63,7 @@ class ShardTable:
 
     def _reload(self) -> None:
         try:
-            text = self.path.read_bytes()
+            text = _read(self.path)
         except OSError:  # editors and Kubernetes replace the file
             text = b""
         if text != self._text:
@@ -70,6 +72,11 @@ class ShardTable:
                 self._addresses = _parse(self.path, text).shards
             except InvalidClusterConfig as problem:
                 logger.warning("the former shard table stays in use: %s", problem)
+
+
+def _read(path: Path) -> bytes:
+    with system.using(path):
+        return path.read_bytes()
 
 
 def _parse(path: Path, text: bytes) -> _TableFile:
@@ -96,6 +103,31 @@ def _parse(path: Path, text: bytes) -> _TableFile:
 
 def table_to_toml(addresses: Addresses, key_file: str) -> str:
     """The key is in a separate file that only its owner can read."""
-    lines = [f'key_file = "{key_file}"', "", "[shards]"]
-    lines += [f"{number} = {msgspec.json.encode(urls).decode()}" for number, urls in addresses.items()]
-    return "\n".join(lines) + "\n"
+    return f"key_file = {msgspec.json.encode(key_file).decode()}\n\n[shards]\n{_lines(addresses)}"
+
+
+def _lines(addresses: Addresses) -> str:
+    return "".join(f"{number} = {msgspec.json.encode(urls).decode()}\n" for number, urls in addresses.items())
+
+
+def write_table(path: Path, addresses: Addresses) -> None:
+    """Write a table, and beside it a key unless there is one. Raises InvalidClusterConfig, OSError."""
+    key = path.with_suffix(".key")
+    text = table_to_toml(addresses, key.name).encode()
+    _parse(path, text)
+    files = Files()
+    files.make_folder(path.parent)
+    if not key.exists() or not key.stat().st_size:  # empty after a crash
+        key.touch(0o600)
+        key.write_text(new_key() + "\n", "utf-8")
+        files.sync(key)
+    with system.replacing(path):
+        files.write(path, text)
+
+
+def add_shards(path: Path, addresses: Addresses) -> None:
+    """Append to a table, which keeps its comments and permissions. Raises InvalidClusterConfig, OSError."""
+    text = _read(path)
+    added = b"\n" * (not text.endswith(b"\n")) + _lines(addresses).encode()
+    _parse(path, text + added)
+    Files().append(path, added)

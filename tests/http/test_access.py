@@ -261,6 +261,12 @@ TABLE = [
     Case("401  401  401  403  403  403  403  403  403  403  403  403  403  403  ok", "GET /v1/cluster"),
     Case("401  401  401  403  403  403  403  403  403  403  403  403  403  403  ok",
          "POST /v1/cluster", {"transfer": None}),
+    # This server is not a shard.
+    Case("401  401  401  403  403  403  403  403  403  403  403  403  403  403  404", "GET /v1/shards"),
+    Case("401  401  401  403  403  403  403  403  403  403  403  403  403  403  404", "POST /v1/shards/slots"),
+    Case("401  401  401  403  403  403  403  403  403  403  403  403  403  403  404",
+         "POST /v1/shards/moves", {"slots": "40-7f", "to": 1}),
+    Case("401  401  401  403  403  403  403  403  403  403  403  403  403  403  404", "DELETE /v1/shards/moves"),
     Case("401  401  401  403  403  403  403  403  403  403  403  403  403  403  ok", "GET /metrics"),
     Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /healthz"),
     Case("ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok   ok", "GET /readyz"),

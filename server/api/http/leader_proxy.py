@@ -32,9 +32,9 @@ FORWARDED_HEADERS = frozenset(
     {b"content-type", b"content-encoding", b"accept", b"if-match", b"if-none-match", b"x-request-id"}
 )
 #: Routes that forward requests to the leader themselves, where necessary.
-FORWARDED_BY_ROUTE = re.compile(r"/v1/projects/[^/]+/(mutations|sql)|/v1/cluster")
-#: Routes whose writes prove leadership by themselves, and routes about the cluster.
-PROVEN_BY_ROUTE = re.compile(r"/v1/projects/[^/]+/(mutations|sql|transactions.*)|/v1/cluster")
+FORWARDED_BY_ROUTE = re.compile(r"/v1/projects/[^/]+/(mutations|sql)|/v1/cluster|/v1/shards/.*")
+#: Routes whose writes prove leadership by themselves, and routes about the cluster and the shards.
+PROVEN_BY_ROUTE = re.compile(r"/v1/projects/[^/]+/(mutations|sql|transactions.*)|/v1/cluster|/v1/shards/.*")
 #: Every node stores the pieces of assets itself, even without a leader.
 ASSET_PIECE = re.compile(r"/v1/projects/[^/]+/assets/[^/]+/[0-9]+")
 #: For larger bodies, clients are redirected to the leader.

@@ -191,6 +191,9 @@ class WorkspaceQuotas:
     def connections(self, workspace: str) -> int:
         return self._connections[workspace, False] + self._connections[workspace, True]
 
+    def all_connections(self) -> int:
+        return self._connections.total()
+
     @contextmanager
     def connection(self, workspace: str, is_guest: bool) -> Iterator[None]:
         """Count a socket or an event stream. Raises OverQuota."""

@@ -27,6 +27,7 @@ from . import (
     import_routes,
     project_routes,
     search_routes,
+    shard_routes,
     sharing_routes,
     snapshot_routes,
     sql_routes,
@@ -51,6 +52,7 @@ MODULES = (
     contract_routes,
     backup_routes,
     cluster_routes,
+    shard_routes,
 )
 #: Routes are matched in order, so the most frequent ones are first, beginning with the cheapest.
 FREQUENT = (snapshot_routes.get_snapshot_file, commit_routes.push_mutation, sql_routes.run, asset_routes.get_asset_file)

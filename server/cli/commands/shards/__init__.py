@@ -1,0 +1,1 @@
+"""`sharelite shards`."""
