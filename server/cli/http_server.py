@@ -230,7 +230,7 @@ class HttpProtocol(HttpToolsProtocol):
 
 
 class WebsocketProtocol(WebSocketsSansIOProtocol):
-    """Websockets with limits for tiny frames, pings, and clients that do not read, and with the extension `TRY_SEND`."""
+    """Websockets with limits for tiny frames, pings, and clients that do not read. They offer `TRY_SEND`."""
 
     _unparsed = b""
     #: Bytes received since the application last had all complete messages.
