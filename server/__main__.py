@@ -21,6 +21,7 @@ from .common.errors import ShareliteError
 #: Commands with their short help. Each lives in the module `cli/<name>.py`, which is imported on first use.
 COMMANDS = {
     "serve": "Start a server on a data directory.",
+    "route": "Start a router in front of several shards.",
     "cluster": "Set up a cluster, show its status, change its members.",
     "shards": "Set up shards, show their status, add and drain them.",
     "demo": "Start the demo: an editor for building sites.",

@@ -68,6 +68,7 @@ from .service.authorizer import Authorizer
 from .service.follower_requests import answer_follower
 from .service.leader_sql import SqlForLeader
 from .service.services import Backup, Services
+from .shards.router_trust import ProbeNode
 from .shards.shard_contracts import load_contracts
 from .shards.shard_links import InShard, ShardLinks
 from .shards.shard_reports import ShardReporter
@@ -348,6 +349,7 @@ class Sharelite(Starlette):
         authorizer = Authorizer(self._authenticate, catalog, settings.limits, settings.personal_workspaces)
         shards = ShardLinks(node, self._shard)
         stack.push_async_callback(shards.close)
+        shards.handle(ProbeNode, partial(shards.answer_probe, self._authenticate is not local))
         ShardReporter(node, shards)
         services = Services(
             catalog, authorizer, self.metrics, signer, node, shards, imports, exports, scope_files, assets, texts,

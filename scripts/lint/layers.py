@@ -24,6 +24,7 @@ SERVER_LAYERS: Layers = (
     ("app",),
     ("api",),
     ("service",),
+    ("router",),
     ("shards",),
     ("replication",),
     ("transfer", "backup", "webhooks"),

@@ -26,13 +26,18 @@ from websockets.protocol import State
 from ..api.http import error_responses
 from ..api.http.request_body import DISCARD_BODY
 from ..api.websocket.live_connection import TRY_SEND
+from ..common.connection_limit import (
+    HEAD_SECONDS,
+    KEEP_ALIVE_SECONDS,
+    LINGER_SECONDS,
+    STOP_SECONDS,
+    UNREAD_SECONDS,
+    ConnectionLimit,
+)
 from ..config import KIB, Limits
 from ..platforms import system
 from ..processes.budget import FREE_BYTES
-from .connection_limit import ConnectionLimit
 
-#: Time limit for receiving the head of a request.
-HEAD_SECONDS = 10.0
 #: Input is parsed in pieces of this size, so that many tiny frames cannot block the event loop.
 PARSE_BYTES = 8 * 1024
 #: Parsing time of one connection before others are served.
@@ -45,10 +50,6 @@ MAX_FRAGMENTS = 256
 MAX_UNREAD_BYTES = 4 * 1024 * 1024
 #: Memory of a parsed request that waits behind another one on its connection.
 PIPELINED_BYTES = 4096
-#: A client that reads nothing of a response for this long is disconnected.
-UNREAD_SECONDS = 60.0
-#: Time for a client to read the remaining data after a websocket was closed.
-LINGER_SECONDS = 5.0
 #: Bytes that are read at once: until the application asks for the body of a request, and afterwards.
 FIRST_READ_BYTES = 16 * KIB
 READ_BYTES = 256 * KIB
@@ -373,8 +374,8 @@ def uvicorn_config(app: ASGIApp, limits: Limits | None = None, **more: Any) -> u
         ws_per_message_deflate=False,
         ws_ping_interval=20.0,
         ws_ping_timeout=20.0,
-        timeout_keep_alive=30,
-        timeout_graceful_shutdown=10,
+        timeout_keep_alive=KEEP_ALIVE_SECONDS,
+        timeout_graceful_shutdown=STOP_SECONDS,
         h11_max_incomplete_event_size=limits.header,
         access_log=False,
         server_header=False,

@@ -125,7 +125,11 @@ class NotLeading(Unavailable):
         super().__init__("this node cannot reach the leader of the cluster")
 
 
-class WrongShard(Unavailable):
+class Misrouted(Unavailable):
+    """The request has had no effect, and a router can send it to a better place."""
+
+
+class WrongShard(Misrouted):
     """This shard does not own the slot of the request, which had no effect. Clients retry, and routers ask again."""
 
     def __init__(self, slot: str) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import hmac
+import ssl
 import time
 from functools import cached_property
 from typing import ClassVar, Generic
@@ -49,6 +50,14 @@ class ShardUnavailable(Unavailable):
         self.details = details
 
 
+class NoAnswer(Unavailable):
+    """The connection to one node has failed. The reason may name its address."""
+
+    def __init__(self, problem: Exception) -> None:
+        super().__init__(str(problem) or type(problem).__name__)
+        self.is_timeout = isinstance(problem, httpx.TimeoutException)
+
+
 class ShardClient:
     """Event loop's thread."""
 
@@ -58,17 +67,21 @@ class ShardClient:
         self._preferred: dict[int, str] = {}
 
     @cached_property
+    def tls(self) -> ssl.SSLContext:
+        """It trusts the certificates of the system, or those in SSL_CERT_FILE."""
+        return ssl.create_default_context()
+
+    @cached_property
     def _http(self) -> httpx.AsyncClient:
-        return httpx.AsyncClient(trust_env=False, limits=httpx.Limits(max_connections=None))
+        return httpx.AsyncClient(trust_env=False, verify=self.tls, limits=httpx.Limits(max_connections=None))
 
     async def request(self, shard: int, message: ShardMessage[AnswerT]) -> AnswerT:
         """Raises ShardUnavailable, and RemoteError with the code of any other error of the handler."""
-        body = msgspec.msgpack.encode(request_frame(0, message))
         urls = self.table.addresses.get(shard, ())
         problems = [] if urls else [f"{self.table.path} has no address for it"]
         for url in sorted(urls, key=lambda url: url != self._preferred.get(shard)):
             try:
-                answer = await self._send(shard, url, message, body)
+                answer = await self.request_node(shard, url, message, message.seconds)
             except Unavailable as problem:
                 problems.append(f"{url}: {problem.why}")
             else:
@@ -76,9 +89,11 @@ class ShardClient:
                 return answer
         raise ShardUnavailable(shard, "; ".join(problems))
 
-    async def _send(self, shard: int, url: str, message: ShardMessage[AnswerT], body: bytes) -> AnswerT:
+    async def request_node(self, shard: int, url: str, message: ShardMessage[AnswerT], seconds: float) -> AnswerT:
+        """Ask one node of a shard. Raises Unavailable, NoAnswer, RemoteError."""
+        body = msgspec.msgpack.encode(request_frame(0, message))
         headers = {SIGNATURE_HEADER: _signature(self.table.key, int(time.time()), hashlib.sha256(body).hexdigest())}
-        timeout = httpx.Timeout(message.seconds, connect=CONNECT_SECONDS)
+        timeout = httpx.Timeout(seconds, connect=CONNECT_SECONDS)
         try:
             response = await self._http.post(
                 f"{url}{MESSAGES_PATH}{shard}", content=body, headers=headers, timeout=timeout
@@ -88,8 +103,10 @@ class ShardClient:
             reply = decode_reply(response.content)
             if not isinstance(reply, ErrorFrame):
                 return decode_answer(message, reply.answer)
-        except (httpx.HTTPError, msgspec.DecodeError) as problem:
-            raise Unavailable(str(problem) or type(problem).__name__) from None
+        except httpx.HTTPError as problem:
+            raise NoAnswer(problem) from None
+        except msgspec.DecodeError as problem:
+            raise Unavailable(f"it is not a Sharelite server of this release ({problem})") from None
         raise RemoteError(reply.code, reply.message, reply.retry_after)
 
     async def close(self) -> None:
@@ -100,6 +117,8 @@ class ShardClient:
 def _reason(response: httpx.Response) -> str:
     if response.status_code == 401:
         return "it has another key, or its clock differs by more than five minutes"
+    if response.status_code in (404, 421):
+        return "it is not a shard; start it with --shard and --shard-table"
     try:
         return str(response.json()["error"]["message"])
     except (ValueError, KeyError, TypeError):

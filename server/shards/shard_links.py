@@ -25,6 +25,7 @@ from ..cluster.node_messages import (
 )
 from ..common.errors import NotProcessed, ShareliteError, Unavailable
 from ..replication.node import Node
+from .router_trust import NodeState, ProbeNode, node_proof
 from .shard_client import ShardClient, ShardMessage, ShardUnavailable
 from .shard_table import ShardTable
 from .slot_map import FetchSlots, SlotMap
@@ -144,9 +145,14 @@ class ShardLinks:
             reply = ErrorFrame(0, INTERNAL, f"internal error on shard {self.me}; see its log")
         return msgspec.msgpack.encode(reply)
 
+    async def answer_probe(self, has_authentication: bool, message: ProbeNode) -> NodeState:
+        assert self.table is not None
+        return NodeState(node_proof(self.table.key, self.me, message.nonce), self._node.leading, has_authentication)
+
     async def _handle_slots(self, message: FetchSlots) -> list[SlotRecord]:
         return list(self._node.catalog.slots.records.values())
 
     async def close(self) -> None:
+        await self.slot_map.close()
         if self._client is not None:
             await self._client.close()

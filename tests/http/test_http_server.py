@@ -14,8 +14,8 @@ from websockets.asyncio.client import connect
 
 from bench.raw import text_frame
 from sharelite.api.websocket.live_connection import TRY_SEND
-from sharelite.cli.commands.serve import bind_socket
 from sharelite.cli.http_server import HttpServer, uvicorn_config
+from sharelite.cli.server_setup import bind_socket
 from sharelite.config import Limits
 
 REQUEST = b"GET /v1/projects/%b HTTP/1.1\r\nhost: localhost\r\n\r\n"

@@ -17,8 +17,8 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from sharelite.app import Sharelite, create_app
-from sharelite.cli.commands.serve import bind_socket
 from sharelite.cli.http_server import HttpServer, uvicorn_config
+from sharelite.cli.server_setup import bind_socket
 from sharelite.config import BackupPolicy
 from sharelite.platforms import system
 from tests.support.server_process import ROOT, RunningServer

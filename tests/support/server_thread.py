@@ -17,8 +17,8 @@ from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import ClientConnection, connect
 
 from sharelite.app import Sharelite, create_app
-from sharelite.cli.commands.serve import bind_socket
 from sharelite.cli.http_server import HttpServer, uvicorn_config
+from sharelite.cli.server_setup import bind_socket
 from sharelite.config import Limits
 from sharelite.platforms import system
 

@@ -12,7 +12,7 @@ from starlette.routing import Route
 from starlette.types import Scope
 
 from ...access.auth import Identity
-from ...common.errors import Forbidden, ShareliteError, Unauthenticated, WrongShard
+from ...common.errors import Forbidden, Misrouted, ShareliteError, Unauthenticated
 from ...common.model import ValidationError
 from ...project.sql.project_sql import StatementRejected
 from ...service.project_access import MutationForbidden
@@ -100,7 +100,7 @@ def response(problem: ShareliteError, **extra: Any) -> Response:
     if isinstance(problem, StatementRejected | MutationForbidden):
         extra["version"] = problem.version
     error = plain(problem.code, str(problem), problem.errors, getattr(problem, "retry_after", None), **extra)
-    if isinstance(problem, WrongShard):
+    if isinstance(problem, Misrouted):
         error.status_code = STATUS["misdirected"]  # a proxy can tell by the status that another shard may answer
     return error
 

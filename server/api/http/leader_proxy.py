@@ -18,7 +18,7 @@ from starlette.responses import RedirectResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from ...cluster.forwarding import WrongNode
-from ...common.errors import ShareliteError, TooLarge
+from ...common.errors import Misrouted, ShareliteError, TooLarge
 from ...replication.forwarded_requests import ForwardedRequest, ForwardedResponse, forward_to_leader
 from . import error_responses, request_body
 from .backend import IDENTITY, SHARE, Backend
@@ -83,6 +83,8 @@ async def _forward(request: Request, path: str, server: Backend, node: Node) -> 
         with suppress(TooLarge):
             body = await request_body.collect(request, MAX_BODY, server.settings.limits.body_seconds)
     if body is None:
+        if server.services.shards.table is not None:  # clients cannot reach the nodes of a shard, but a router can
+            raise Misrouted("only the leader of this shard accepts a body of this size")
         query = f"?{request.url.query}" if request.url.query else ""
         return RedirectResponse(f"{node.leader_url()}{request.url.path}{query}", 307)
     headers = [(name, value) for name, value in request.scope["headers"] if name in FORWARDED_HEADERS]

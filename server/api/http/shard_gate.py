@@ -8,8 +8,9 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from ...common.errors import Conflict, Unauthenticated
+from ...common.errors import Conflict, Misrouted, Unauthenticated
 from ...shards.request_slots import slot_of_request
+from ...shards.router_trust import CLIENT_HEADER, verify_client
 from ...shards.shard_client import MAX_MESSAGE_BYTES, MESSAGES_PATH, SIGNATURE_HEADER, signed_digest
 from ...shards.shard_links import InShard
 from . import request_body
@@ -28,12 +29,25 @@ class ShardGate:
         server: Backend | None = scope["app"].state.backend if scope["type"] != "lifespan" else None
         if server is not None:
             path = scope["path"].removeprefix(scope.get("root_path", ""))
+            self._accept_client(scope)
             method = scope.get("method", "GET")
             if method == "POST" and path.startswith(MESSAGES_PATH):
                 app = await self._answer(Request(scope, receive), path.removeprefix(MESSAGES_PATH))
             elif (slot := slot_of_request(method, path)) is not None:
                 server.catalog.slots.require(slot)
         await app(scope, receive, send)
+
+    def _accept_client(self, scope: Scope) -> None:
+        """Take the client's address from a router. Raises Misrouted."""
+        for name, value in scope["headers"]:
+            if name == CLIENT_HEADER:
+                client = verify_client(self._shard.table.key, self._shard.number, value)
+                if client is None:
+                    raise Misrouted("the request was meant for another shard, or the router has another key")
+                scheme, address = client
+                scope["scheme"] = scheme if scope["type"] == "http" else scheme.replace("http", "ws")
+                scope["client"] = address, 0
+                return
 
     async def _answer(self, request: Request, expected: str) -> Response:
         server = backend(request)

@@ -19,7 +19,7 @@ from click.testing import CliRunner, Result
 
 from sharelite.__main__ import COMMANDS, sharelite
 from sharelite.cli.command_failed import CommandFailed
-from sharelite.cli.commands.serve import bind_socket, raise_file_limit, start_listening
+from sharelite.cli.server_setup import bind_socket, raise_file_limit, start_listening
 from sharelite.common.errors import ShareliteError
 from tests.support.foreign_databases import create_database
 from tests.support.free_ports import free_port

@@ -1,4 +1,4 @@
-"""Limits the connections of a server, so that they leave file descriptors and memory for projects (SPEC W10)."""
+"""Limits the connections of a server or router, so that they cannot take all its files and memory (SPEC W10)."""
 
 from __future__ import annotations
 
@@ -7,6 +7,18 @@ from collections import Counter, defaultdict
 from collections.abc import Callable
 from ipaddress import IPv6Address, IPv6Network
 
+#: Length of the accept queue.
+BACKLOG = 2048
+#: Time limit for receiving the head of a request.
+HEAD_SECONDS = 10.0
+#: Time between two requests.
+KEEP_ALIVE_SECONDS = 30
+#: A client that reads nothing of a response for this long is disconnected.
+UNREAD_SECONDS = 60.0
+#: Time for a client to read the remaining data after a websocket was closed or a request refused.
+LINGER_SECONDS = 5.0
+#: Time for requests to finish when the process stops.
+STOP_SECONDS = 10
 #: Smaller buffers are not counted.
 SMALL_BYTES = 16 << 10
 #: Beyond the limit, connections are closed until this part of it is used, so that this is rarely necessary.

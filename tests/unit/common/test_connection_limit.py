@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from sharelite.cli.connection_limit import ConnectionLimit
+from sharelite.common.connection_limit import ConnectionLimit
 
 
 class Connection(asyncio.Transport):
