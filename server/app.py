@@ -31,6 +31,7 @@ from .api.http.leader_proxy import LeaderProxy, forwarded_request_handler
 from .api.http.middleware import RequestGuard
 from .api.http.routes.route_table import all_routes
 from .api.http.shard_gate import ShardGate
+from .api.shard_handlers import answer_other_shards
 from .api.websocket.websockets import WebSockets
 from .assets.asset_service import ASSET_THREADS, AssetService
 from .backup.asset_backup import AssetBackup
@@ -346,9 +347,9 @@ class Sharelite(Starlette):
         texts = TextCompaction(catalog)
         backup = None if settings.backup is None else self._backup(settings.backup, node, assets)
         webhooks = stack.enter_context(closing(WebhookService(catalog, settings.webhooks, settings.limits)))
-        authorizer = Authorizer(self._authenticate, catalog, settings.limits, settings.personal_workspaces)
         shards = ShardLinks(node, self._shard)
         stack.push_async_callback(shards.close)
+        authorizer = Authorizer(self._authenticate, catalog, shards, settings.limits, settings.personal_workspaces)
         shards.handle(ProbeNode, partial(shards.answer_probe, self._authenticate is not local))
         ShardReporter(node, shards)
         services = Services(
@@ -364,6 +365,7 @@ class Sharelite(Starlette):
         catalog.on_withdraw.append(backend.disconnect)
         node.links.handle(SqlForLeader, partial(answer_follower, services))
         node.links.handle(EmbeddedCall, partial(answer_embedded_call, partial(EmbeddedApi, lambda: services)))
+        answer_other_shards(backend)
         for start in (imports.start, exports.start, scope_files.start):
             await asyncio.get_running_loop().run_in_executor(workers.reads, start)
         stack.push_async_callback(scope_files.close)

@@ -93,6 +93,7 @@ class Limits(Struct, frozen=True):
     named_versions: Annotated[int, "Named versions of a project"] = 10_000
     webhooks: Annotated[int, "Webhooks of a workspace"] = 10
     webhook_events: Annotated[int, "Events that wait for one webhook; beyond this, the oldest are dropped"] = 10_000
+    shard_list_seconds: Annotated[float, "Time that a list waits for another shard; then it reports the gap"] = 3.0
     commits: Annotated[int, "Commits in one page of the log"] = 1_000
     open_projects: Annotated[int, "Open projects, with nine files each; idle ones are closed first"] = 1_000
     idle_seconds: Annotated[float, "Close projects that have been idle for this long"] = 300.0

@@ -20,9 +20,11 @@ from ..access.auth import Identity
 from ..assets.asset_pruning import KEEP_DAYS
 from ..catalog.catalog_records import ProjectSettings, encode_meta
 from ..catalog.project_index import PageRequest, ProjectOrder
-from ..common.errors import BadRequest, NotFound, Rejected
-from ..common.model import Commit, Result, Statement
+from ..cluster import mutation_codec
+from ..common.errors import BadRequest, Conflict, NotFound, Rejected, Unavailable
+from ..common.model import Commit, Outcome, Rejection, Result, Statement
 from ..common.names import DEFAULT_WORKSPACE, is_project_id, split_project_name
+from ..project.sql.project_sql import StatementRejected
 from ..schema.contract_inference import empty_contract
 from ..service.asset_access import AssetAccess, AssetInfo, AssetPage, PrunedAssets
 from ..service.catalog_access import CatalogAccess
@@ -31,16 +33,20 @@ from ..service.permissions import ProjectAction
 from ..service.project_access import ProjectAccess
 from ..service.services import Services
 from ..service.sharing_access import SharingAccess
+from ..service.spanning.project_copies import ForkOrigin
+from ..service.spanning.project_lists import find_listed
 from ..service.sql_access import SqlAccess
 from ..service.webhook_access import WebhookAccess
-from ..service.workspace_access import ForkOrigin, WorkspaceAccess
+from ..service.workspace_access import WorkspaceAccess
+from ..shards.shard_client import ShardMessage
+from ..shards.slot_coverage import Missing
 from ..sync.wire_format import decode_commit, decode_push
 from ..transfer.assets.asset_transfer import AddedAsset, asset_id, no_progress
 from ..transfer.assets.local_asset import AssetProgress
 from ..webhooks.webhook_events import EVENT_TYPES, EventType
 from ..webhooks.webhook_sender import DeliveryResult
 from .embedded_assets import EmbeddedTransfer
-from .embedded_forwarding import on_leader
+from .embedded_forwarding import mutating_on_shard, on_leader, on_shard, slot_of_project
 from .http.request_body import NonNegative, PageSize
 from .http.routes.project_routes import ProjectDetails
 from .http.routes.sharing_routes import CreatedLink, LinkInfo, MemberInfo, Role
@@ -51,10 +57,32 @@ APPLICATION = Identity("application", admin=True)
 
 
 class ProjectDetailsPage(Struct, frozen=True):
-    """`next`: the `after` of the next page; None on the last one."""
+    """`next`: the `after` of the next page; None on the last one. `missing`: the shards whose projects it may lack."""
 
     projects: list[ProjectDetails]
     next: str | None
+    missing: Missing | None = None
+
+
+class FetchProjectDetails(ShardMessage[list[bytes]], frozen=True):
+    identity: Identity
+    ids: list[str]
+
+
+async def details_for_shard(services: Services, message: FetchProjectDetails) -> list[bytes]:
+    return list(map(msgspec.json.encode, await _details(await find_listed(services, message.identity, message.ids))))
+
+
+async def _details(projects: list[ProjectAccess]) -> list[ProjectDetails]:
+    return [ProjectDetails.of(each) for each in projects]
+
+
+class OnAnotherShard(Conflict):
+    def __init__(self, project: str) -> None:
+        self.message = (
+            f"project {project!r} is on another shard, and feeds and files are not passed on between shards. Use the "
+            "Python driver with the address of a router, or do this on the shard where `is_here` is true"
+        )
 
 
 class EmbeddedApi:
@@ -71,6 +99,14 @@ class EmbeddedApi:
     @property
     def services(self) -> Services:
         return self._running_services()
+
+    def is_here(self, project: str) -> bool:
+        """Whether a project is on this shard now, or would be. Always true for a server without shards."""
+        return self.services.catalog.slots.owns(slot_of_project(project))
+
+    def _require_here(self, project: str) -> None:
+        if not self.is_here(project):
+            raise OnAnotherShard(project)
 
     # Projects
 
@@ -94,10 +130,15 @@ class EmbeddedApi:
         if origin is None and version is not None:
             raise BadRequest("version: this is the version to copy, so `origin` is needed too")
         settings = ProjectSettings(name, title=title, meta=encode_meta(meta or {}), public=public, request=request_id)
-        source = None if origin is None else ForkOrigin((await self._project(origin)).id, version)
+        source = None
+        if origin is not None:
+            if (original := await self.find_project(origin)) is None:
+                raise NotFound("project", origin)
+            source = ForkOrigin(original.id, version)
         document = empty_contract() if contract is None else contract
         return ProjectDetails.of(await self._workspace(workspace).create(settings, document, source))
 
+    @on_shard
     async def list_projects(
         self,
         workspace: str | None = None,
@@ -110,8 +151,11 @@ class EmbeddedApi:
         """One page of the projects in a workspace, or in all. `search`: a part of the title, in any case."""
         page = PageRequest(_checked("limit", limit, PageSize), after, search, _checked("sort", sort, ProjectOrder))
         listing = await (self._catalog() if workspace is None else self._workspace(workspace)).projects(page)
-        return ProjectDetailsPage([ProjectDetails.of(each) for each in listing.projects], listing.next)
+        ask = partial(FetchProjectDetails, self._caller())
+        projects, missing = await listing.describe(self.services, ProjectDetails, _details, ask)
+        return ProjectDetailsPage(projects, listing.next, missing)
 
+    @on_shard
     async def find_project(self, project: str) -> ProjectDetails | None:
         """None if there is no such project."""
         try:
@@ -144,6 +188,7 @@ class EmbeddedApi:
 
     async def feed(self, project: str, after: int | None = None) -> AsyncGenerator[Commit]:
         """See `Sharelite.feed`."""
+        self._require_here(project)
         async with aclosing(FeedAccess(await self._project(project)).follow(after)) as commits:
             async for commit in commits:
                 yield decode_commit(commit.json)
@@ -153,8 +198,25 @@ class EmbeddedApi:
     ) -> tuple[int, tuple[Result, ...]]:
         """See `Sharelite.sql`."""
         run = tuple([Statement(each) if isinstance(each, str) else each for each in statements])
-        return await SqlAccess(await self._project(project)).run_for_values(run, tag)
+        if self.is_here(project):
+            return await SqlAccess(await self._project(project)).run_for_values(run, tag)
+        outcome: Outcome = mutation_codec.decode(await self._run_encoded_sql(project, mutation_codec.encode(run), tag))
+        if outcome.rejection is not None:
+            raise StatementRejected(outcome)
+        return outcome.version, outcome.results or ()
 
+    @mutating_on_shard
+    async def _run_encoded_sql(self, project: str, statements: bytes, tag: str | None) -> bytes:
+        """JSON cannot carry all values of SQL."""
+        sql = SqlAccess(await self._project(project))
+        try:
+            version, results = await sql.run_for_values(mutation_codec.decode(statements), tag)
+        except StatementRejected as rejected:
+            rejection = Rejection(rejected.code, rejected.message, rejected.errors)
+            return mutation_codec.encode(Outcome("rejected", rejected.version, rejection))
+        return mutation_codec.encode(Outcome("committed", version, results=results))
+
+    @mutating_on_shard
     async def call(
         self, project: str, function: str, args: Mapping[str, Any] | None = None, *, tag: str | None = None
     ) -> int:
@@ -183,10 +245,12 @@ class EmbeddedApi:
         transfer = await self._transfer(project, ProjectAction.VIEW_ASSETS, progress)
         return await transfer.download(asset_id(asset), Path(folder))
 
+    @on_shard
     async def get_asset(self, project: str, asset: str) -> AssetInfo:
         """`url` is relative to where the server is mounted."""
         return await (await self._assets(project)).get(asset_id(asset), lambda _: None)
 
+    @on_shard
     async def list_assets(self, project: str, *, limit: int = 100, after: str = "") -> AssetPage:
         return await (await self._assets(project)).page(after, _checked("limit", limit, PageSize))
 
@@ -213,6 +277,7 @@ class EmbeddedApi:
         return await (await self._assets(project)).begin_upload(id, manifest)
 
     async def _transfer(self, project: str, action: ProjectAction, progress: AssetProgress) -> EmbeddedTransfer:
+        self._require_here(project)
         access = await self._project(project)
         access.require(action)  # before gigabytes are read
         put_manifest = partial(self._put_asset_manifest, access.id)
@@ -223,6 +288,7 @@ class EmbeddedApi:
 
     # Members and links
 
+    @on_shard
     async def list_members(self, project: str) -> list[MemberInfo]:
         return [MemberInfo.of(member) for member in await (await self._sharing(project)).members()]
 
@@ -238,6 +304,7 @@ class EmbeddedApi:
         """Remove a member, and revoke the links that they created."""
         await (await self._sharing(project)).remove_member(user)
 
+    @on_shard
     async def list_links(self, project: str) -> list[LinkInfo]:
         return [LinkInfo.of(link) for link in await (await self._sharing(project)).links()]
 
@@ -256,9 +323,13 @@ class EmbeddedApi:
     # Workspaces
 
     async def list_workspaces(self, *, limit: int = 100, after: str = "") -> list[str]:
-        """The next names, in order."""
-        return self._catalog().workspaces(after, _checked("limit", limit, PageSize))
+        """The next names, in order. Raises Unavailable if a shard does not answer."""
+        names, missing = await self._catalog().workspaces(after, _checked("limit", limit, PageSize))
+        if missing is not None:
+            raise Unavailable(missing.message)
+        return names
 
+    @on_shard
     async def get_workspace(self, workspace: str) -> WorkspaceInfo:
         return await WorkspaceInfo.of(self._workspace(workspace))
 
@@ -281,6 +352,7 @@ class EmbeddedApi:
 
     # Webhooks
 
+    @on_shard
     async def list_webhooks(self, workspace: str) -> list[WebhookInfo]:
         return [WebhookInfo.of(*each) for each in await WebhookAccess(self._workspace(workspace)).webhooks()]
 

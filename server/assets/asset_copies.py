@@ -62,22 +62,31 @@ class AssetCopies:
     async def fork(self, origin: Project, version: int, target: ProjectRecord) -> None:
         """Copy the assets of a version, and those in `meta`, to a project that is being created. Raises NotFound if the
         origin was deleted, and Damaged."""
+        source = self._catalog.projects.get(origin.id)
+        if source.workspace != target.workspace:
+            await self.copy_bytes(source, target, await self.pins_to_copy(origin, version, target.meta))
+        elif ids := (await self._referenced(origin, version, target.meta))[0]:
+            await self._copy_pins(source, target, ids)
+
+    async def pins_to_copy(self, origin: Project, version: int, meta: str) -> list[Pin]:
+        """What `copy_bytes` needs, which may run on another shard. `meta`: of the new project."""
+        ids, pinned = await self._referenced(origin, version, meta)
+        return [pinned[id] for id in ids if id in pinned]
+
+    async def _referenced(self, origin: Project, version: int, meta: str) -> tuple[list[str], dict[str, Pin]]:
+        """The ids that a version and `meta` refer to, and the origin's pins."""
         if not self._assets.has_store:
-            return
+            return [], {}
         read = partial(origin.history.read_version, version)
         source = self._catalog.projects.get(origin.id)
         only = await self._searched_columns(origin, source)
-        if not any(ids_in_value(target.meta)) and not await read(lambda rows: any(ids_in_database(rows, only))):
-            return
+        if not any(ids_in_value(meta)) and not await read(lambda rows: any(ids_in_database(rows, only))):
+            return [], {}
         pinned = await self._source_pins(source)
         # The caller chooses `meta`, and must not get placeholders for what the origin may receive later.
         inherited = set(ids_in_value(source.meta))
-        meta = [id for id in ids_in_value(target.meta) if id in pinned or id in inherited]
-        ids = await read(lambda rows: _select(chain(meta, ids_in_database(rows)), pinned))
-        if source.workspace == target.workspace:
-            await self._copy_pins(source, target, ids)
-        else:
-            await self._copy_bytes(source, target, [pinned[id] for id in ids if id in pinned])
+        in_meta = [id for id in ids_in_value(meta) if id in pinned or id in inherited]
+        return await read(lambda rows: _select(chain(in_meta, ids_in_database(rows)), pinned)), pinned
 
     async def _searched_columns(self, origin: Project, source: ProjectRecord) -> set[tuple[str, str]] | None:
         """None for all. A fork reads no rows otherwise, so a large project without assets is searched only where it
@@ -158,8 +167,8 @@ class AssetCopies:
         finally:
             self._assets.report_changed_pins(pins)
 
-    async def _copy_bytes(self, source: ProjectRecord, target: ProjectRecord, pins: list[Pin]) -> None:
-        """Copy those assets that are ready. The new pins come first, and reserve the quota."""
+    async def copy_bytes(self, source: ProjectRecord, target: ProjectRecord, pins: list[Pin]) -> None:
+        """Copy those assets that are ready to another workspace. The new pins come first, and reserve the quota."""
         assets = self._assets
         workspace = target.workspace
         copies: dict[Pin, Pin] = {}

@@ -18,6 +18,8 @@ from .catalog_rows import CachedTable, CatalogRows, select, to_record
 
 #: A leading minus reverses the order.
 ProjectOrder = Literal["created", "-created", "title", "-title"]
+#: What a project is sorted by, and its id.
+PageKey = tuple[int | str, str]
 #: Records that `scan` reads at once.
 SCAN_ROWS = 200
 #: The unary plus keeps SQLite from using the index of the state, which nearly all projects share.
@@ -26,13 +28,14 @@ IS_READY = "+state='ready'"
 
 class ProjectSelection(Struct, frozen=True):
     """The projects that a list includes: all, or those of some workspaces, with some ids, and of which a user is a
-    member. `within` restricts all of these to one workspace."""
+    member. `within` restricts all of these to one workspace, and `slots` to some slots."""
 
     everything: bool = False
     workspaces: Sequence[str] = ()
     ids: Sequence[str] = ()
     member: str | None = None
     within: str | None = None
+    slots: Sequence[str] | None = None
 
 
 class PageRequest(Struct, frozen=True):
@@ -42,6 +45,10 @@ class PageRequest(Struct, frozen=True):
     after: str | None = None
     text: str = ""
     order: ProjectOrder = "created"
+
+    @property
+    def is_descending(self) -> bool:
+        return self.order.startswith("-")
 
 
 class ProjectPage(NamedTuple):
@@ -138,10 +145,13 @@ def _read_page(
 ) -> ProjectPage:
     """Read the first keys of each source, and merge them."""
     column = "sort_title" if request.order.endswith("title") else "created"
-    is_descending = request.order.startswith("-")
+    is_descending = request.is_descending
     direction = " DESC" if is_descending else ""
     conditions = [IS_READY]
     values: list[Any] = []
+    if selection.slots is not None:
+        conditions.append("instr(?, substr(project.id, 1, 2))")
+        values.append(" ".join(selection.slots))
     if request.text:
         conditions.append("instr(sort_title, ?)")
         values.append(folded(request.text))
@@ -156,7 +166,7 @@ def _read_page(
             keys.update(connection.execute(sql, (*parameters, *values, request.limit + 1)))
         page = sorted(keys, reverse=is_descending)[: request.limit]
         rows = [row for _, id in page for row in select(connection, "SELECT * FROM project WHERE id=?", (id,))]
-    cursor = base64.urlsafe_b64encode(msgspec.json.encode(page[-1])).decode() if len(keys) > len(page) else None
+    cursor = encode_cursor(page[-1]) if len(keys) > len(page) else None
     return ProjectPage([to_record(row, ProjectRecord) for row in rows], cursor)
 
 
@@ -175,6 +185,14 @@ def _sources(selection: ProjectSelection) -> Iterator[tuple[str, Sequence[str]]]
     if selection.member is not None:
         source = "member CROSS JOIN project WHERE project.id=member.project AND user=?"
         yield source + " AND member.workspace=?" * len(within), (selection.member, *within)
+
+
+def page_key(record: ProjectRecord, order: ProjectOrder) -> PageKey:
+    return folded(record.shown_title) if order.endswith("title") else record.created, record.id
+
+
+def encode_cursor(last: PageKey) -> str:
+    return base64.urlsafe_b64encode(msgspec.json.encode(last)).decode()
 
 
 def _decode_cursor(cursor: str, order: ProjectOrder) -> tuple[Any, str]:

@@ -20,6 +20,7 @@ NGINX_LIMIT = "client_max_body_size 32m"
 #: Retries of a request, and the delay before the first one, which grows with each.
 RETRIES = 6
 RETRY_SECONDS = 1.0
+MOVE_RETRY_SECONDS = 0.25
 #: The largest page of a list.
 PAGE_SIZE = 200
 
@@ -47,6 +48,8 @@ class RemoteServer:
         """Raises ServerError for an invalid address."""
         self.url = url
         self.token = token
+        #: Why the pages that were read may lack items.
+        self._gaps: list[str] = []
         headers = {"authorization": f"Bearer {token}"} if token else {}
         if not url.startswith(("http://", "https://")):
             raise ServerError(f"--url {url}: not a server address; expected a URL like {DEFAULT_URL}")
@@ -62,8 +65,13 @@ class RemoteServer:
         self._client.close()
 
     def _send(self, method: str, path: str, **options: Any) -> httpx.Response:
-        """Send a request. Raises ServerError if there is no response."""
+        """Send a request, and again while its slot is moving. Raises ServerError if there is no response."""
         try:
+            for attempt in range(1, RETRIES + 1):
+                response = self._client.request(method, path, **options)
+                if not _is_wrong_shard(response):
+                    return response
+                time.sleep(MOVE_RETRY_SECONDS * attempt)
             return self._client.request(method, path, **options)
         except httpx.HTTPError as problem:
             raise ServerError(
@@ -91,7 +99,7 @@ class RemoteServer:
             except httpx.HTTPError as problem:
                 connection_error = f"{self._client.base_url}: {problem}. The changes sent last may have been written. "
             else:
-                is_final = response.status_code not in (429, 503)
+                is_final = response.status_code not in (429, 503) and not _is_wrong_shard(response)
                 if is_final:
                     content = _json_body(response)
                     if not connection_error or "version" in content:  # other errors are not about the mutation
@@ -133,11 +141,19 @@ class RemoteServer:
             if response.is_error:
                 raise ServerError(_error_text(response), response.status_code)
             page = _json_body(response)
+            if "missing" in page and page["missing"]["message"] not in self._gaps:
+                self._gaps.append(page["missing"]["message"])
             yield from page[member]
             if page["next"] is None:
                 return
             parameters["after"] = page["next"]
             refusals = 0
+
+    def require_complete_lists(self) -> None:
+        """Call this after printing a list. Raises ServerError if a page has lacked the items of a shard."""
+        if gaps := "; ".join(self._gaps):
+            self._gaps.clear()
+            raise ServerError(f"the list may be incomplete: {gaps}")
 
     def projects(self, workspace: str | None = None, **query: str) -> Iterator[dict[str, Any]]:
         """The user's projects in one workspace, or in all. Raises ServerError."""
@@ -203,6 +219,11 @@ def project_label(project: Mapping[str, Any]) -> str:
     return argument if project["title"] in ("", project["name"]) else f"{project['title']} ({argument})"
 
 
+def _is_wrong_shard(response: httpx.Response) -> bool:
+    """Whether a shard has refused a request without any effect. A host name that is not allowed also gives 421."""
+    return response.status_code == httpx.codes.MISDIRECTED_REQUEST and "retry-after" in response.headers
+
+
 def _json_body(response: httpx.Response) -> dict[str, Any]:
     """The JSON of a response. Raises ServerError if it has none, because it comes from a proxy."""
     try:
@@ -250,6 +271,16 @@ def server_options(command: Callable[..., Any]) -> Callable[..., Any]:
         help="Your access token. Prefer the environment variable.",
     )
     return url(token(command))
+
+
+def shard_option(command: Callable[..., None]) -> Callable[..., None]:
+    """Add the option `--shard` to a command that concerns one shard. Pass its value to `on_shard`."""
+    text = "The number of the shard, if --url is a router."
+    return click.option("--shard", type=click.IntRange(0, 255), help=text)(command)
+
+
+def on_shard(path: str, shard: int | None) -> str:
+    return path if shard is None else f"{path}?shard={shard}"
 
 
 def pass_server(command: Callable[..., None]) -> Callable[..., None]:

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 
 from rich.cells import cell_len
 from rich.console import Console
@@ -50,7 +50,7 @@ cancels a running statement. Tables wider than the terminal are shown line by li
 
 .projects            list the projects that you can open
 .use PROJECT         switch to another project: an id, WORKSPACE/NAME, or a NAME in the current workspace
-.nodes               list the nodes of the cluster, their roles and how far each is behind (for operators)
+.nodes [SHARD]       list the nodes of the cluster, their roles and how far each is behind (for operators)
 .tables              list the tables
 .indexes             list the indexes
 .schema [TABLE]      show the CREATE statements
@@ -206,10 +206,12 @@ class Shell:
                 for each in found:
                     label = each["title"] if each["name"] is None else project_label(each)
                     self._show(f"{each['id']}  {escape_controls(label)}")
+                self._server.require_complete_lists()
                 if not found:
                     self._show("there are no projects yet; create one with HA CREATE DB NAME;")
             case ".nodes":
-                cluster = self._server.request("GET", "/v1/cluster")
+                query = f"?{urlencode({'shard': argument})}" if argument else ""
+                cluster = self._server.request("GET", f"/v1/cluster{query}")
                 self._show_members(["node", "role", "connected", "behind", "url"], cluster["nodes"])
                 for problem in cluster["problems"]:
                     self._show(problem)

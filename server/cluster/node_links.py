@@ -22,6 +22,7 @@ from websockets.exceptions import ConnectionClosedOK, WebSocketException
 from websockets.frames import CloseCode
 
 from ..common.errors import NotProcessed, ShareliteError, TooLarge
+from ..common.portable_error import PortableError
 from ..common.tcp_keepalive import enable_keepalive
 from .cluster_config import CannotListen
 from .node_messages import (
@@ -95,9 +96,12 @@ class NotReady(ShareliteError):
 
 
 class RemoteError(ShareliteError):
-    """An error reported by another node."""
+    """An error reported by another node. `original`: from another shard, the error with its class."""
 
-    def __init__(self, code: str, message: str, retry_after: float | None = None) -> None:
+    def __init__(
+        self, code: str, message: str, retry_after: float | None = None, original: PortableError | None = None
+    ) -> None:
+        self.original = original
         self.code = code
         self.message = message
         self.retry_after = retry_after

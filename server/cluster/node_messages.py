@@ -17,6 +17,8 @@ from typing import Any, Generic, TypeVar, get_args
 import msgspec
 from msgspec import Raw, Struct
 
+from ..common.portable_error import PortableError
+
 AnswerT = TypeVar("AnswerT")
 
 
@@ -42,6 +44,7 @@ class ErrorFrame(Struct, frozen=True, array_like=True, tag=True):
     code: str
     message: str
     retry_after: float | None = None
+    original: PortableError | None = None
 
 
 decode_request = msgspec.msgpack.Decoder(RequestFrame).decode

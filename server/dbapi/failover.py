@@ -263,7 +263,7 @@ def fetch_json(address: ProjectUrl, host: str, path: str, seconds: float, body: 
     except HTTPError as problem:
         with problem:
             error = _server_error(problem)
-        if error is None or (problem.code >= 500 and body is None):
+        if error is None or (body is None and (problem.code >= 500 or error.code == "unavailable")):
             raise SocketLost(f"HTTP {problem.code}") from problem
         raise error from None
     except (URLError, OSError, ValueError) as problem:

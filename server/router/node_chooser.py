@@ -42,6 +42,8 @@ def destination_of(request: ClientRequest, client: str) -> Destination:
         return Destination(path, None, None, client)
     slot = slot_of_request(request.method.decode(), path)
     if slot is not None or "shard" not in (options := parse_qs(query, keep_blank_values=True)):
+        if path == "/v1/cluster" and request.method == b"POST":  # all clusters may have a node of that name
+            raise Refused(400, "bad_request", "each shard is its own cluster; choose one with --shard N or ?shard=N")
         return Destination(path, slot, None, client)
     number = options["shard"][-1]
     if not (number.isascii() and number.isdecimal() and len(number) <= 3):

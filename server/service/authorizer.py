@@ -23,10 +23,14 @@ from ..access.roles import OWNER, READER, read_role_text
 from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import LinkRecord, MemberRecord, ProjectRecord, now
 from ..catalog.grant_registry import member_id
-from ..common.errors import RateLimited, Unauthenticated, Unavailable
+from ..common.errors import RateLimited, Unauthenticated, Unavailable, WrongShard
 from ..common.model import GrantedRole
+from ..common.slots import slot_of_id
 from ..config import Limits
+from ..shards.shard_client import ShardMessage
+from ..shards.shard_links import ShardLinks
 from ..sync.sessions.rate_limit import RateLimiter
+from .fair_share import FairShare
 
 
 class Grant(NamedTuple):
@@ -45,17 +49,31 @@ class Grant(NamedTuple):
 OWNER_BY_TOKEN = Grant(OWNER, "token")
 
 
+class FetchLink(ShardMessage[LinkRecord], frozen=True):
+    """To the shard of a link's project. The answer is never cached, so that revoking takes effect at once."""
+
+    project: str
+    id: str
+
+
 class Authorizer:
     """With `personal_workspaces`, every user who is signed in owns a workspace of their own."""
 
     def __init__(
-        self, authenticate: Authenticate, catalog: Catalog, limits: Limits, personal_workspaces: bool = False
+        self,
+        authenticate: Authenticate,
+        catalog: Catalog,
+        shards: ShardLinks,
+        limits: Limits,
+        personal_workspaces: bool = False,
     ) -> None:
         self._authenticate = authenticate
         self._catalog = catalog
         self._grants = catalog.grants
         self._has_personal_workspaces = personal_workspaces
         self._failures = RateLimiter(limits.requests, limits.requests_burst)
+        self._shards = shards
+        shards.handle(FetchLink, self._answer_shard)
 
     async def identify(self, token: str | None, connection: HTTPConnection) -> Identity:
         """The identity behind a token, or an anonymous one if there is no token. Raises Unauthenticated for an invalid
@@ -93,16 +111,31 @@ class Authorizer:
         project, id, user = parse_link_token(token)
         with suppress(Unavailable):  # `look_up` reopens the catalog
             if self._valid_link(project, id) is None:
-                self._count_failure(connection)  # pays in advance for asking the leader
+                self._count_failure(connection)  # pays in advance for asking the leader, or another shard
+        try:
+            link = await self._find_link(FetchLink(project, id))
+        except WrongShard:
+            link = await self._shards.request_owner(slot_of_id(project), FetchLink(project, id))
+        expires = None if link.expires is None else link.expires / 1000 - LEEWAY_SECONDS  # it is this server's time
+        return Identity(user, expires=expires, link=(project, id))
 
-        def find() -> LinkRecord:
-            if (link := self._valid_link(project, id)) is None:
+    async def _find_link(self, wanted: FetchLink) -> LinkRecord:
+        """Raises Unauthenticated, WrongShard."""
+
+        def find() -> LinkRecord | None:
+            if not self._catalog.slots.owns(slot_of_id(wanted.project)):
+                return None
+            if (link := self._valid_link(wanted.project, wanted.id)) is None:
                 raise Unauthenticated
             return link
 
-        link = await self._catalog.look_up(find)
-        expires = None if link.expires is None else link.expires / 1000 - LEEWAY_SECONDS  # it is this server's time
-        return Identity(user, expires=expires, link=(project, id))
+        if (link := await self._catalog.look_up(find)) is None:
+            raise WrongShard(slot_of_id(wanted.project))
+        return link
+
+    async def _answer_shard(self, wanted: FetchLink) -> LinkRecord:
+        await FairShare.of_stranger(self._catalog, "links on other shards").wait_for_turn()
+        return await self._find_link(wanted)
 
     def _valid_link(self, project: str, id: str) -> LinkRecord | None:
         link = self._grants.link(project, id)

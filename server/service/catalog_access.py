@@ -4,27 +4,34 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Sequence
-from typing import Any, NamedTuple
-
-from msgspec.structs import replace
+from typing import Any
 
 from ..access.auth import Identity
 from ..catalog.catalog_records import ContractRecord
-from ..catalog.project_index import PageRequest, ProjectSelection
+from ..catalog.project_index import PageRequest
+from ..common.names import DEFAULT_WORKSPACE
+from ..common.slots import slot_of_workspace
+from ..shards.shard_client import ShardMessage
 from ..shards.shard_contracts import StoredContract
+from ..shards.slot_coverage import Missing
 from ..transfer.import_service import Import
-from .permissions import ServerAction, WorkspaceAction, require_action, require_in, role_name_in
+from .permissions import ServerAction, WorkspaceAction, require_action, require_in
 from .project_access import ProjectAccess
 from .services import Services
+from .spanning.catalog_lists import ListImports, ListWorkspaces, list_imports, list_workspaces
+from .spanning.project_lists import ProjectListing, RemoteProject, list_everywhere
+from .spanning.remote_callers import acting_for
+from .workspace_access import WorkspaceAccess
 
 logger = logging.getLogger(__name__)
+DEFAULT_SLOT = slot_of_workspace(DEFAULT_WORKSPACE)
 
 
-class ProjectListing(NamedTuple):
-    """One page of a list. `next` is None on the last one."""
+class FindProjectName(ShardMessage[RemoteProject | None], frozen=True):
+    """To the owner of the workspace `default`."""
 
-    projects: list[ProjectAccess]
-    next: str | None
+    identity: Identity
+    name: str
 
 
 class CatalogAccess:
@@ -39,14 +46,23 @@ class CatalogAccess:
     async def projects(self, page: PageRequest) -> ProjectListing:
         """One page of the caller's projects in all workspaces."""
         require_action(self._identity, ServerAction.LIST)
-        return await list_projects(self._services, self._identity, None, page)
+        return await list_everywhere(self._services, self._identity, page)
 
-    def workspaces(self, after: str, limit: int) -> list[str]:
+    async def find_named(self, name: str) -> ProjectListing:
+        """The caller's project with this name in the workspace `default`, which the URL does not route to."""
+        found: ProjectAccess | RemoteProject | None
+        if self._catalog.slots.owns(DEFAULT_SLOT):
+            found = await WorkspaceAccess(self._services, self._identity, DEFAULT_WORKSPACE).find_named(name)
+        else:
+            found = await self._services.shards.request_owner(DEFAULT_SLOT, FindProjectName(self._identity, name))
+        return ProjectListing([] if found is None else [found], None)
+
+    async def workspaces(self, after: str, limit: int) -> tuple[list[str], Missing | None]:
         """The next workspaces by name: all for the operator, otherwise those in the caller's token."""
         require_action(self._identity, ServerAction.LIST)
         if self._identity.admin:
-            return [record.name for record in self._catalog.workspaces.page(after, limit)]
-        return sorted(name for name in self._identity.workspaces if name > after)[:limit]
+            return await list_workspaces(self._services, ListWorkspaces(self._identity, after, limit))
+        return sorted(name for name in self._identity.workspaces if name > after)[:limit], None
 
     def contracts(self) -> Sequence[ContractRecord]:
         """The newest version of each named contract."""
@@ -68,10 +84,10 @@ class CatalogAccess:
             logger.info("contract stored", extra=extra)
         return stored
 
-    def imports(self) -> list[Import]:
+    async def imports(self) -> tuple[list[Import], Missing | None]:
         """The caller's own imports."""
         require_action(self._identity, ServerAction.IMPORT)
-        return self._services.imports.list(self._user)
+        return await list_imports(self._services, ListImports(self._identity))
 
     def find_import(self, id: str) -> Import:
         require_action(self._identity, ServerAction.IMPORT)
@@ -90,24 +106,8 @@ class CatalogAccess:
         await self._services.imports.cancel(id, self._user)
 
 
-async def list_projects(
-    services: Services, identity: Identity, workspace: str | None, page: PageRequest
-) -> ProjectListing:
-    """The projects for which `ProjectAccess.is_listed` holds, in one workspace or in all."""
-    selection = ProjectSelection(
-        everything=identity.admin,
-        workspaces=[name for name in identity.workspaces if role_name_in(identity, name) != "member"],
-        ids=list(identity.projects),
-        member=identity.user,
-        within=workspace,
-    )
-    listed: list[ProjectAccess] = []
-    while True:
-        found = await services.catalog.projects.page(selection, page)
-        projects = [ProjectAccess(services, identity, record) for record in found.records]
-        usable = [project for project in projects if project.is_listed and await project.has_usable_role()]
-        listed += usable
-        # A cursor contains the title and the id of its page's last project, so the caller must be able to open that.
-        if found.next is None or usable[-1:] == projects[-1:]:
-            return ProjectListing(listed, found.next)
-        page = replace(page, limit=page.limit - len(usable), after=found.next)
+async def find_for_shard(services: Services, message: FindProjectName) -> RemoteProject | None:
+    async with acting_for(services, message.identity):
+        found = await WorkspaceAccess(services, message.identity, DEFAULT_WORKSPACE).find_named(message.name)
+    services.catalog.slots.require(DEFAULT_SLOT)
+    return None if found is None else RemoteProject(services.shards.me, found.id)

@@ -14,7 +14,8 @@ from msgspec import Struct, field
 
 from ..common.errors import BadRequest, Rejected
 from ..common.model import MergeSource, MutationId, NamedVersion, ValidationError
-from ..common.names import valid_name
+from ..common.names import is_project_id, valid_name
+from ..common.slots import slot_of_id
 from ..project.history import project_merge
 from ..project.history.project_history import RollbackResult
 from ..project.history.project_merge import MergeOutcome
@@ -168,6 +169,10 @@ class HistoryAccess:
     ) -> MergeInfo:
         """Merge the changes of the project with the id `origin` since the common version."""
         access = self._access
+        slots = access.services.catalog.slots
+        if is_project_id(origin) and not slots.owns(slot_of_id(origin)):
+            slots.require(slot_of_id(access.id))  # both may have just moved
+            raise Rejected("unrelated", "the projects are not related: a fork is in the workspace of its origin")
         other = await ProjectAccess.find(access.services, access.identity, origin, ProjectAction.COPY)
         if other.id == access.id:
             raise BadRequest("from: a project cannot be merged into itself; name its fork or its origin")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from typing import Any, NamedTuple
+from typing import Any
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -16,19 +16,13 @@ from ..common.errors import AlreadyExists, BadRequest, NotFound
 from ..common.names import valid_workspace_name
 from ..schema.contract_inference import empty_contract
 from ..transfer.import_service import Import
-from .catalog_access import ProjectListing, list_projects
 from .permissions import ProjectAction, WorkspaceAction, require_in
 from .project_access import ProjectAccess
 from .services import Services
+from .spanning.project_copies import ForkOrigin, copy_project
+from .spanning.project_lists import ProjectListing, list_in_workspace
 
 logger = logging.getLogger(__name__)
-
-
-class ForkOrigin(NamedTuple):
-    """The project to copy. `version`: a number, the name of a version, or None for the current one."""
-
-    project: str
-    version: int | str | None
 
 
 class WorkspaceUsage(Struct, frozen=True):
@@ -57,7 +51,7 @@ class WorkspaceAccess:
     async def projects(self, page: PageRequest) -> ProjectListing:
         """One page of the projects here that the caller can open."""
         self.require(WorkspaceAction.LIST)
-        return await list_projects(self.services, self.identity, self.name, page)
+        return await list_in_workspace(self.services, self.identity, self.name, page)
 
     async def find_named(self, name: str) -> ProjectAccess | None:
         """The project with this name, if it is one of `projects`."""
@@ -89,7 +83,7 @@ class WorkspaceAccess:
                 elif contract != empty_contract():
                     raise BadRequest("contract: a copy has the contract of its origin; omit this member")
                 else:
-                    record = await self._fork(origin, settings)
+                    record = await copy_project(self.services, self.identity, origin, settings)
             except AlreadyExists:
                 record = await self._find_earlier_attempt(settings.request)  # by an attempt that ran at the same time
                 if record is None:
@@ -110,18 +104,6 @@ class WorkspaceAccess:
         if record is not None:
             await ProjectAccess.find(self.services, self.identity, record.id, ProjectAction.QUERY)
         return record
-
-    async def _fork(self, origin: ForkOrigin, settings: ProjectSettings) -> ProjectRecord:
-        source = await ProjectAccess.find(self.services, self.identity, origin.project, ProjectAction.COPY)
-        version = origin.version
-        async with source.hold(ProjectAction.COPY) as project:
-            if version is None:
-                await self.services.texts.flush(project)
-            else:
-                version = await project.history.resolve_version(version)
-            source.require(ProjectAction.COPY)  # this node may have caught up with new rules
-        with self.services.asset_copies.copying(source.id, project.version if version is None else version):
-            return await self._catalog.fork(source.id, version, settings, self._user)
 
     async def begin_import(self, settings: ProjectSettings, size: int) -> Import:
         begun = await self.services.imports.begin(self._for_new_project(settings), size, self._user)

@@ -6,6 +6,7 @@ table has https URLs.
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import hmac
 import ssl
@@ -18,7 +19,7 @@ import msgspec
 
 from ..cluster.node_links import RemoteError
 from ..cluster.node_messages import AnswerT, ErrorFrame, NodeMessage, decode_answer, decode_reply, request_frame
-from ..common.errors import Unauthenticated, Unavailable
+from ..common.errors import MutationOutcomeUnknown, Unauthenticated, Unavailable
 from .shard_table import ShardTable
 
 #: Followed by the number of the shard that the sender expects there.
@@ -28,16 +29,23 @@ MAX_MESSAGE_BYTES = 64 << 20
 #: How old a signature may be. This includes the difference of two clocks.
 SIGNATURE_SECONDS = 300
 CONNECT_SECONDS = 2.0
+#: The statuses with which a node turns a message away before it has any effect.
+REFUSALS = (401, 404, 409, 413, 421, 503)
 
 
 class ShardMessage(NodeMessage[AnswerT], Generic[AnswerT], frozen=True):
-    """A request to a shard, declared like a `NodeMessage`. It must be idempotent: without an answer, it is sent to the
-    shard's next node."""
+    """A request to a shard, declared like a `NodeMessage`. Without an answer, it is sent to the shard's next node, so
+    it must be idempotent or override `can_repeat`."""
 
     #: Whether the shard's leader must answer it.
     needs_leader: ClassVar[bool] = False
     #: The time for its answer.
     seconds: ClassVar[float] = 10.0
+
+    @property
+    def can_repeat(self) -> bool:
+        """If not, a lost answer raises MutationOutcomeUnknown. Such a message must not have `needs_leader`."""
+        return True
 
 
 class ShardUnavailable(Unavailable):
@@ -84,6 +92,9 @@ class ShardClient:
                 answer = await self.request_node(shard, url, message, message.seconds)
             except Unavailable as problem:
                 problems.append(f"{url}: {problem.why}")
+            except (asyncio.CancelledError, MutationOutcomeUnknown):  # or a hanging node would always be asked first
+                self._preferred[shard] = urls[(urls.index(url) + 1) % len(urls)]
+                raise
             else:
                 self._preferred[shard] = url
                 return answer
@@ -98,16 +109,20 @@ class ShardClient:
             response = await self._http.post(
                 f"{url}{MESSAGES_PATH}{shard}", content=body, headers=headers, timeout=timeout
             )
+            if response.status_code not in (200, *REFUSALS) and not message.can_repeat:
+                raise MutationOutcomeUnknown
             if response.status_code != 200:
                 raise Unavailable(_reason(response))
             reply = decode_reply(response.content)
             if not isinstance(reply, ErrorFrame):
                 return decode_answer(message, reply.answer)
         except httpx.HTTPError as problem:
+            if not message.can_repeat and not isinstance(problem, httpx.ConnectError | httpx.ConnectTimeout):
+                raise MutationOutcomeUnknown from None
             raise NoAnswer(problem) from None
         except msgspec.DecodeError as problem:
             raise Unavailable(f"it is not a Sharelite server of this release ({problem})") from None
-        raise RemoteError(reply.code, reply.message, reply.retry_after)
+        raise RemoteError(reply.code, reply.message, reply.retry_after, reply.original)
 
     async def close(self) -> None:
         if "_http" in vars(self):

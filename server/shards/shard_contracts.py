@@ -161,7 +161,7 @@ class ShardContracts:
             try:
                 return await shards.request_while_alive(shard, message)
             except ShareliteError as problem:
-                problems.append(ShardProblem(shard, "" if isinstance(problem, ShardUnavailable) else str(problem)))
+                problems.append(ShardProblem.of(shard, problem))
                 return None
 
         answers = [each for each in await asyncio.gather(*map(upgrade, shards.numbers())) if each is not None]

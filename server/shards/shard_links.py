@@ -23,7 +23,8 @@ from ..cluster.node_messages import (
     decode_request,
     request_frame,
 )
-from ..common.errors import NotProcessed, ShareliteError, Unavailable
+from ..common.errors import MutationOutcomeUnknown, NotProcessed, ShareliteError, Unavailable, WrongShard
+from ..common.portable_error import PortableError
 from ..replication.node import Node
 from .router_trust import NodeState, ProbeNode, node_proof
 from .shard_client import ShardClient, ShardMessage, ShardUnavailable
@@ -88,7 +89,7 @@ class ShardLinks:
         except Unavailable as problem:
             raise ShardUnavailable(shard, problem.why) from None
         if isinstance(reply, ErrorFrame):
-            raise RemoteError(reply.code, reply.message, reply.retry_after)
+            raise RemoteError(reply.code, reply.message, reply.retry_after, reply.original)
         return decode_answer(message, reply.answer)
 
     async def request_while_alive(self, shard: int, message: ShardMessage[AnswerT]) -> AnswerT:
@@ -96,10 +97,32 @@ class ShardLinks:
         asking = asyncio.create_task(self.request(shard, message))
         try:
             while not (await asyncio.wait([asking], timeout=PING_SECONDS))[0]:
-                await self.request(shard, PingShard())
+                try:
+                    await self.request(shard, PingShard())
+                except ShardUnavailable as problem:
+                    raise problem if message.can_repeat else MutationOutcomeUnknown from None
             return asking.result()
         finally:
             asking.cancel()
+
+    async def request_owner(self, slot: str, message: ShardMessage[AnswerT]) -> AnswerT:
+        """Ask the owner of a slot, whose handler must raise WrongShard if it is not. Raises Unavailable, and the other
+        errors of the handler with their classes from `common/errors.py`."""
+        asked: set[int] = set()
+        failure = Unavailable(f"slot {slot} is moving")
+        owner = await self.slot_map.find(slot)
+        while owner not in asked:
+            asked.add(owner)
+            try:
+                return await self.request_while_alive(owner, message)
+            except ShardUnavailable as problem:  # it may have been drained and removed
+                failure = problem
+            except RemoteError as problem:
+                error = problem if problem.original is None else problem.original.error()
+                if not isinstance(error, WrongShard):
+                    raise error from None
+            owner = await self.slot_map.find_again(slot)
+        raise failure
 
     async def request_others(self, message: ShardMessage[AnswerT]) -> dict[int, AnswerT | ShareliteError]:
         """The answer or the error of each other shard."""
@@ -139,7 +162,8 @@ class ShardLinks:
             answer = await handler(msgspec.msgpack.decode(frame.message, type=message_type))
             reply = AnswerFrame(0, Raw(msgspec.msgpack.encode(answer)))
         except ShareliteError as problem:
-            reply = ErrorFrame(0, problem.code, str(problem), getattr(problem, "retry_after", None))
+            retry_after = getattr(problem, "retry_after", None)
+            reply = ErrorFrame(0, problem.code, str(problem), retry_after, PortableError.of(problem))
         except Exception:
             logger.exception("a request of another shard failed", extra={"request": frame.name})
             reply = ErrorFrame(0, INTERNAL, f"internal error on shard {self.me}; see its log")

@@ -8,7 +8,9 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from ..catalog.catalog_records import SlotRecord
+from ..common.errors import ShareliteError
 from ..common.slots import format_slots
+from .shard_client import ShardUnavailable
 
 
 class SlotCoverage(Struct, frozen=True):
@@ -43,6 +45,10 @@ class ShardProblem(NamedTuple):
     shard: int
     why: str = ""
 
+    @staticmethod
+    def of(shard: int, problem: ShareliteError) -> ShardProblem:
+        return ShardProblem(shard, "" if isinstance(problem, ShardUnavailable) else str(problem))
+
 
 def find_missing(coverages: Iterable[SlotCoverage], problems: Iterable[ShardProblem]) -> Missing | None:
     """None if nothing is missing. A slot that no shard knows has never had an owner, so it is empty."""
@@ -57,3 +63,10 @@ def find_missing(coverages: Iterable[SlotCoverage], problems: Iterable[ShardProb
         return None
     reasons = [f"shard {shard}: {why}" if why else f"shard {shard} is unavailable" for shard, why in failed]
     return Missing(tuple([each.shard for each in failed]), slots, "; ".join(reasons) or f"slots {slots} are moving")
+
+
+def join_missing(first: Missing | None, later: Missing | None) -> Missing | None:
+    """`later`: shards that have failed after their first answer."""
+    if first is None or later is None:
+        return first or later
+    return Missing(tuple(sorted(first.shards + later.shards)), first.slots, f"{first.message}; {later.message}")

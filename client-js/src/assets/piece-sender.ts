@@ -123,7 +123,7 @@ export class PieceSender {
       if (status === 413 && error.code === 'unreachable')
         return { kind: 'rejected', error: new StoreError('too_large', PROXY_LIMIT) };
       if (FINAL_STATUSES.includes(status) || error.code === 'over_quota') return { kind: 'rejected', error };
-      if (status >= 500) leaveNode();
+      if (status >= 500 || status === 421) leaveNode();
       const retryAfterMs = 1000 * Number(response.headers.get('retry-after')) || 0;
       return { kind: 'failed', error: reasonOf(error), status, retryAfterMs };
     } catch (error) {

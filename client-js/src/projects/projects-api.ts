@@ -112,6 +112,17 @@ export interface ProjectPage {
   projects: Project[];
   /** Pass it as `after` to get the next page; undefined on the last one. */
   next: string | undefined;
+  /** Present if the page may lack projects, because a shard of the server has not answered. Tell the user. */
+  missing?: MissingShards | undefined;
+}
+
+/** Why a list may be incomplete. */
+export interface MissingShards {
+  /** The shards that have not answered. Empty if workspaces were moving between shards. */
+  shards: number[];
+  /** The slots that are known to be left out, such as `80-ff`. */
+  slots: string;
+  message: string;
 }
 
 /** What an owner can change. Properties that you omit stay as they are. */

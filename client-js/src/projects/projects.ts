@@ -10,6 +10,7 @@ import type {
   Member,
   NewProject,
   Project,
+  ProjectPage,
   Projects,
   ProjectSettings,
   ProjectsOptions,
@@ -19,6 +20,7 @@ type WireUser = Omit<CurrentUser, 'personalWorkspace' | 'canCreate'> & {
   personal_workspace: string | null;
   can_create: boolean;
 };
+type WirePage = Omit<ProjectPage, 'next'> & { next: string | null };
 type Origin = { project: string; version: ForkOptions['version'] };
 
 /** Gives access to the projects on a server, and to their members and links. */
@@ -66,8 +68,8 @@ export function projectsOn(http: Http, { randomHex }: Pick<Platform, 'randomHex'
     async list({ workspace, search, sort, limit, after } = {}) {
       const path = workspace === undefined ? '/projects' : `/workspaces/${pathSegment(workspace)}/projects`;
       const query = { q: search || undefined, sort, limit, after };
-      const page = await http.json<{ projects: Project[]; next: string | null }>('GET', withQuery(path, query));
-      return { projects: page.projects.map(withAbsoluteUrl), next: page.next ?? undefined };
+      const page = await http.json<WirePage>('GET', withQuery(path, query));
+      return { ...page, projects: page.projects.map(withAbsoluteUrl), next: page.next ?? undefined };
     },
     get: async (project) => withAbsoluteUrl(await request('GET', project)),
     create: (settings = {}) => create(settings),

@@ -2,7 +2,16 @@
 'use client';
 
 import { useCallback, useEffect, useRef, useState } from 'react';
-import type { Link, Links, ListOptions, Member, Members, Project, Projects } from '../projects/projects-api.js';
+import type {
+  Link,
+  Links,
+  ListOptions,
+  Member,
+  Members,
+  MissingShards,
+  Project,
+  Projects,
+} from '../projects/projects-api.js';
 
 /** The state of a list that is loaded from the server. */
 export interface ListState {
@@ -17,6 +26,8 @@ export interface ListState {
 export interface ProjectList extends ListState {
   projects: readonly Project[];
   hasMore: boolean;
+  /** Set if the list may lack projects, because a shard of the server has not answered. */
+  missing: MissingShards | undefined;
   /** Appends the next page. Does nothing while the list is loading. */
   loadMore(): Promise<void>;
 }
@@ -52,10 +63,17 @@ export function useProjects(
       const page = await list(value.next);
       // A project that was renamed meanwhile can be on two pages.
       const ids = new Set(page.projects.map(({ id }) => id));
-      return { projects: [...value.projects.filter(({ id }) => !ids.has(id)), ...page.projects], next: page.next };
+      const all = [...value.projects.filter(({ id }) => !ids.has(id)), ...page.projects];
+      return { projects: all, next: page.next, missing: page.missing ?? value.missing };
     });
   }
-  return { ...state, projects: value?.projects ?? EMPTY, hasMore: value?.next !== undefined, loadMore };
+  return {
+    ...state,
+    projects: value?.projects ?? EMPTY,
+    hasMore: value?.next !== undefined,
+    missing: value?.missing,
+    loadMore,
+  };
 }
 
 /** The members of a project that the user owns. */

@@ -120,7 +120,8 @@ export class SnapshotResponses {
     if (status === 401 || status === 403)
       return this.error('forbidden', `the server answered ${status}; the URL may have expired`);
     if (status === 404) return this.error('gone', 'the file was not found (404); call refresh() for a newer one');
-    if (status === 429 || status >= 500) return this.error('unavailable', `the server answered ${status}`);
+    if (status === 421 || status === 429 || status >= 500)
+      return this.error('unavailable', `the server answered ${status}`);
     return this.error('unreadable', `the server answered ${status}`);
   }
 

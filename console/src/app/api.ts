@@ -1,7 +1,15 @@
 /** Requests to the server. /openapi.json describes the responses. */
 import { keepPreviousData, QueryClient, useInfiniteQuery, useQuery } from '@tanstack/react-query';
 import { useState } from 'react';
-import { createProjects, type CurrentUser, type Project, type Role, type ValidationError, type Value } from 'sharelite';
+import {
+  createProjects,
+  type CurrentUser,
+  type MissingShards,
+  type Project,
+  type Role,
+  type ValidationError,
+  type Value,
+} from 'sharelite';
 import { decodeValue, encodeValue, NDJSON, readSqlLines, Real } from 'sharelite/tables';
 import { token } from './state';
 import { t, userLabel } from './text';
@@ -118,7 +126,7 @@ export function usePolledPages<Page>(path: string, parameters: Record<string, st
         limit: `${PAGE_SIZE}`,
         ...(pageParam && { after: pageParam }),
       });
-      return json<Page & { next: string | null }>('GET', `${path}?${search}`);
+      return json<Page & { next: string | null; missing?: MissingShards }>('GET', `${path}?${search}`);
     },
     initialPageParam: '',
     getNextPageParam: ({ next }) => next,
@@ -129,7 +137,8 @@ export function usePolledPages<Page>(path: string, parameters: Record<string, st
   const [error, setError] = useState(query.error);
   if (!query.isFetching && query.error !== error) setError(query.error);
   const pages: Page[] | undefined = isDenied(error) ? undefined : query.data?.pages;
-  return { pages, error, loadMore: pages && query.hasNextPage ? () => query.fetchNextPage() : undefined };
+  const missing = pages && query.data?.pages.find((page) => page.missing)?.missing;
+  return { pages, error, missing, loadMore: pages && query.hasNextPage ? () => query.fetchNextPage() : undefined };
 }
 
 /** The projects of one workspace, or all projects of the user. `q`: a part of the title. */

@@ -73,6 +73,9 @@ export const chinese = {
   'Optional. Programs can open the project by this name instead of its ID. It must be unique.':
     '可选。程序可以用此名称代替 ID 打开项目，名称不能重复。',
   'New project': '新建项目',
+  'This list may be incomplete. Shards that do not answer: {shards}': '此列表可能不完整。没有响应的分片：{shards}',
+  'This list may be incomplete while workspaces move to another shard.':
+    '有工作区正在迁移到其他分片，此列表可能不完整。',
   'No projects yet': '还没有项目',
   'A project is one SQLite database with its full history. Create one here, drop a SQLite file, or use code:':
     '一个项目就是一个带完整历史的 SQLite 数据库。你可以在这里新建、拖入 SQLite 文件，或用代码创建：',

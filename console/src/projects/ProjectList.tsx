@@ -17,7 +17,7 @@ import { parseObject } from '../data/values';
 import { Avatars, MoreButton, Preview, SearchBox } from '../ui/controls';
 import { DialogButton, Form, type ReadField } from '../ui/Dialog';
 import { Icon } from '../ui/Icon';
-import { Empty, ErrorMessage, Loading } from '../ui/messages';
+import { Empty, ErrorMessage, Loading, MissingNotice } from '../ui/messages';
 import { canCreateIn, DEFAULT_WORKSPACE, roleIn, useWorkspaceLabel, useWorkspaces } from '../workspaces/workspaces';
 import { ImportButton, Imports } from './Imports';
 import { readTitleAndName, TitleAndName, WorkspaceField } from './projectFields';
@@ -30,7 +30,7 @@ export const openProject = (id: string): void => location.assign(href(`projects/
 /** The projects of a workspace, or without one, all that the user can open. */
 export function ProjectList({ workspace }: { workspace: string | undefined }) {
   const { q = '', sort = 'title' } = route.use().query;
-  const { projects, error, loadMore } = useProjects(workspace, q.trim(), sort);
+  const { projects, error, missing, loadMore } = useProjects(workspace, q.trim(), sort);
   const user = useUser().data;
   const { isSimple, isLoading } = useWorkspaces();
   const label = useWorkspaceLabel();
@@ -71,8 +71,9 @@ export function ProjectList({ workspace }: { workspace: string | undefined }) {
       </div>
       <Imports />
       <ErrorMessage error={error} />
+      <MissingNotice missing={missing} />
       {!projects && !error && <Loading />}
-      {projects?.length === 0 && (
+      {projects?.length === 0 && !missing && (
         <Empty icon="table" title={t(q ? 'No project has this in its title' : 'No projects yet')}>
           {!q && canCreate && (
             <>

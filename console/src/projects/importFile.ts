@@ -109,7 +109,7 @@ async function readState(path: string, send: Send): Promise<Import> {
 /** Waits before the next attempt. Throws the error if retrying cannot help. */
 async function backOff(failures: number, error: unknown): Promise<void> {
   const { status = 0 } = error as { status?: number };
-  if (failures > RETRIES || (status >= 400 && status < 500 && status !== 409 && status !== 429)) throw error;
+  if (failures > RETRIES || (status >= 400 && status < 500 && ![409, 421, 429].includes(status))) throw error;
   await wait(RETRY_MS * failures);
 }
 

@@ -1,4 +1,5 @@
 import { Component, useEffect, type ReactNode } from 'react';
+import type { MissingShards } from 'sharelite';
 import type { ErrorLike } from 'sharelite/zh';
 import { shared } from '../app/state';
 import { errorText, t } from '../app/text';
@@ -9,6 +10,19 @@ export function ErrorMessage({ error }: { error: ErrorLike | null | undefined })
     error && (
       <p className="notice bad" role="alert">
         {errorText(error)}
+      </p>
+    )
+  );
+}
+
+/** Says that a list lacks what is on some shards. */
+export function MissingNotice({ missing }: { missing: MissingShards | undefined }) {
+  return (
+    missing && (
+      <p className="notice warning" role="status">
+        {missing.shards.length > 0
+          ? t('This list may be incomplete. Shards that do not answer: {shards}', { shards: missing.shards.join(', ') })
+          : t('This list may be incomplete while workspaces move to another shard.')}
       </p>
     )
   );

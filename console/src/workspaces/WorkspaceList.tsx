@@ -4,7 +4,7 @@ import { t } from '../app/text';
 import { MoreButton } from '../ui/controls';
 import { DialogButton, Form } from '../ui/Dialog';
 import { Icon } from '../ui/Icon';
-import { ErrorMessage } from '../ui/messages';
+import { ErrorMessage, MissingNotice } from '../ui/messages';
 import { useWorkspaceLabel, useWorkspaces, WORKSPACE_PATTERN } from './workspaces';
 
 /** Switches between workspaces. It is hidden while there is nothing to choose. */
@@ -47,7 +47,7 @@ export function Breadcrumb({ workspace }: { workspace: string }) {
 
 /** On the page of the server: the way to the workspaces while the sidebar is hidden. */
 export function WorkspacesCard() {
-  const { names, error, loadMore } = useWorkspaces();
+  const { names, error, missing, loadMore } = useWorkspaces();
   const label = useWorkspaceLabel();
   return (
     <section className="card padded" aria-label={t('Workspaces')}>
@@ -57,6 +57,7 @@ export function WorkspacesCard() {
       </div>
       <p className="soft">{t('A workspace holds the projects of one customer, team or person.')}</p>
       <ErrorMessage error={error} />
+      <MissingNotice missing={missing} />
       {names.length > 0 && (
         <div className="row">
           {names.map((name) => (

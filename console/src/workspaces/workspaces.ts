@@ -18,11 +18,12 @@ export const canCreateIn = (user: User | undefined, workspace: string): boolean 
 
 /** The workspaces in the user's token, or all for an admin. `isSimple`: there is none besides the default one. */
 export function useWorkspaces() {
-  const { pages, error, loadMore } = usePolledPages<{ workspaces: { name: string }[] }>('v1/workspaces');
+  const { pages, error, missing, loadMore } = usePolledPages<{ workspaces: { name: string }[] }>('v1/workspaces');
   const names = pages?.flatMap(({ workspaces }) => workspaces.map(({ name }) => name)) ?? [];
   return {
     names,
     error,
+    missing,
     loadMore,
     isLoading: !pages && !error,
     isSimple: names.every((name) => name === DEFAULT_WORKSPACE),

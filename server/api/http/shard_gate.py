@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import hashlib
 
+from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from ...common.errors import Conflict, Misrouted, Unauthenticated
+from ...common.errors import BadRequest, Conflict, Misrouted, Unauthenticated
 from ...shards.request_slots import slot_of_request
 from ...shards.router_trust import CLIENT_HEADER, verify_client
 from ...shards.shard_client import MAX_MESSAGE_BYTES, MESSAGES_PATH, SIGNATURE_HEADER, signed_digest
@@ -35,7 +36,14 @@ class ShardGate:
                 app = await self._answer(Request(scope, receive), path.removeprefix(MESSAGES_PATH))
             elif (slot := slot_of_request(method, path)) is not None:
                 server.catalog.slots.require(slot)
+            elif b"shard=" in scope["query_string"]:
+                self._check_number(QueryParams(scope["query_string"]).get("shard"))
         await app(scope, receive, send)
+
+    def _check_number(self, wanted: str | None) -> None:
+        """A request for another shard's cluster or backup must not take effect here."""
+        if wanted is not None and wanted.lstrip("0") != str(self._shard.number).lstrip("0"):
+            raise BadRequest(f"this is shard {self._shard.number}; to reach another one, use the address of a router")
 
     def _accept_client(self, scope: Scope) -> None:
         """Take the client's address from a router. Raises Misrouted."""

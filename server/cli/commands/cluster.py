@@ -14,7 +14,7 @@ from ...storage.directory_lock import DirectoryLock
 from ...storage.files import Files
 from ...storage.node_identity import identity, in_cluster, update_identity
 from ..command_failed import CommandFailed
-from ..remote_server import RemoteServer, pass_server, server_options
+from ..remote_server import RemoteServer, on_shard, pass_server, server_options, shard_option
 from ..text_table import print_table
 
 KEY_FILE = "cluster.key"
@@ -153,10 +153,11 @@ def add(config: Path, node: str, raft_port: int, peer_port: int, http_port: int)
 
 @cluster.command()
 @click.option("--json", "as_json", is_flag=True, help="Print the JSON response of the server.")
+@shard_option
 @pass_server
-def status(server: RemoteServer, as_json: bool) -> None:
+def status(server: RemoteServer, as_json: bool, shard: int | None) -> None:
     """Show the nodes, their roles and how far each is behind."""
-    found = server.request("GET", "/v1/cluster")
+    found = server.request("GET", on_shard("/v1/cluster", shard))
     if as_json:
         click.echo(json.dumps(found, indent=2))
         return
@@ -171,18 +172,20 @@ def status(server: RemoteServer, as_json: bool) -> None:
 
 @cluster.command()
 @click.argument("node")
+@shard_option
 @pass_server
-def remove(server: RemoteServer, node: str) -> None:
+def remove(server: RemoteServer, node: str, shard: int | None) -> None:
     """Remove a node from the cluster. Stop it before or afterwards; its data directory is kept."""
-    server.request("POST", "/v1/cluster", {"remove": node})
+    server.request("POST", on_shard("/v1/cluster", shard), {"remove": node})
 
 
 @cluster.command()
 @click.argument("node", required=False)
+@shard_option
 @pass_server
-def transfer(server: RemoteServer, node: str | None) -> None:
+def transfer(server: RemoteServer, node: str | None, shard: int | None) -> None:
     """Transfer leadership to NODE, or to the most up-to-date follower."""
-    response: Any = server.request("POST", "/v1/cluster", {"transfer": node})
+    response: Any = server.request("POST", on_shard("/v1/cluster", shard), {"transfer": node})
     click.echo(f"{response['leader']} is now the leader.")
 
 

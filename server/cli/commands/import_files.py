@@ -55,7 +55,7 @@ def create_triggers(server: RemoteServer, project: str, triggers: Sequence[tuple
     rejections: dict[str, str | None] = {}
     for name, statement in triggers:
         status, response = server.sql(project, statement)
-        if status >= 500:
+        if status >= 500 or status == httpx.codes.MISDIRECTED_REQUEST:
             raise ServerError(response["error"]["message"])
         reason = None if status == 200 else response["error"]["message"].partition("\n")[0][:300]
         rejections[name] = reason and f"rejected by the server: {reason}"

@@ -57,7 +57,12 @@ def list_(server: RemoteServer, workspace: str | None, search: str, sort: str, r
     found = list(server.projects(workspace, q=search, sort="-" * reverse + sort))
     if as_json:
         click.echo(json.dumps(found, indent=2))
-        return
+    else:
+        _print_projects(found)
+    server.require_complete_lists()
+
+
+def _print_projects(found: list[dict[str, Any]]) -> None:
     rows = []
     for each in found:
         size = "?" if each["size"] is None else f"{each['size'] // 1024:,}"

@@ -57,6 +57,7 @@ def list_(server: RemoteServer, as_json: bool) -> None:
         click.echo(json.dumps(found, indent=2))
     else:
         print_table(("Workspace", "Your role"), [(each["name"], each["role"] or "") for each in found])
+    server.require_complete_lists()
 
 
 @workspaces.command()

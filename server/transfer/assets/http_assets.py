@@ -204,7 +204,8 @@ class HttpAssets:
         if response.is_success:
             return content
         failure = _error_of(server, response.status_code, content)
-        if response.status_code not in TRANSIENT_STATUSES or failure.code == "over_quota":
+        is_moving = response.status_code == httpx.codes.MISDIRECTED_REQUEST and failure.code == "unavailable"
+        if not (response.status_code in TRANSIENT_STATUSES or is_moving) or failure.code == "over_quota":
             raise failure
         if response.status_code != httpx.codes.TOO_MANY_REQUESTS:
             self._current = following

@@ -9,6 +9,7 @@ from msgspec import UNSET, Meta, Struct, UnsetType
 
 from ....service.fair_share import FairShare
 from ....service.permissions import ProjectAction, ServerAction, WorkspaceAction
+from ....shards.slot_coverage import Missing
 from ....transfer.csv.csv_import import CsvImported, CsvOptions
 from ....transfer.import_service import Import, ImportReport, State
 from ..api_route import PROJECT, WORKSPACE, ProjectCall, RouteCall, RouteList, WorkspaceCall
@@ -64,8 +65,11 @@ class ImportStatus(Struct):
     report: ImportReport | None
 
 
-class ImportList(Struct):
+class ImportList(Struct, omit_defaults=True):
+    """`missing`: present if the list may lack imports on some shards."""
+
     imports: list[ImportStatus]
+    missing: Missing | None = None
 
 
 @routes.post(WORKSPACE + "/imports", WorkspaceAction.CREATE)
@@ -83,7 +87,8 @@ async def begin_import(call: WorkspaceCall, body: NewImport) -> ImportStatus:
 @routes.get("/v1/imports", ServerAction.IMPORT)
 async def list_imports(call: RouteCall) -> ImportList:
     """List your imports, so that you can resume interrupted ones."""
-    return ImportList([_status(call, each) for each in call.catalog.imports()])
+    imports, missing = await call.catalog.imports()
+    return ImportList([_status(call, each) for each in imports], missing)
 
 
 @routes.get(IMPORT, ServerAction.IMPORT)

@@ -4,25 +4,33 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Annotated, Any
 
 import msgspec
 from msgspec import UNSET, Meta, Struct, UnsetType, field
 from msgspec.structs import asdict, replace
 
+from ....access.auth import Identity
 from ....access.roles import RoleClaim
 from ....catalog.catalog_records import ProjectSettings, encode_meta
 from ....catalog.project_index import PageRequest, ProjectOrder
+from ....common.errors import Unavailable
 from ....common.model import ContractChange
-from ....common.names import DEFAULT_WORKSPACE, MAX_TITLE_CHARACTERS
+from ....common.names import MAX_TITLE_CHARACTERS
 from ....schema.contract_inference import empty_contract
 from ....service.asset_access import AssetAccess
-from ....service.catalog_access import ProjectListing
 from ....service.load_access import LoadAccess
 from ....service.permissions import ProjectAction, ServerAction, WorkspaceAction, can_create_projects
 from ....service.project_access import ProjectAccess
-from ....service.workspace_access import ForkOrigin, WorkspaceAccess
+from ....service.spanning.project_copies import ForkOrigin
+from ....service.spanning.project_lists import ProjectListing, find_listed
+from ....service.spanning.remote_callers import acting_for
+from ....shards.shard_client import ShardMessage
+from ....shards.slot_coverage import Missing
 from ..api_route import PROJECT, WORKSPACE, ProjectCall, RouteCall, RouteList, WorkspaceCall
+from ..backend import Backend
 from ..request_body import MutationId, PageSize, Version, VersionQuery
 
 logger = logging.getLogger(__name__)
@@ -145,11 +153,20 @@ class ProjectUpdate(Struct, forbid_unknown_fields=True):
     public: bool | str | UnsetType = UNSET
 
 
-class ProjectList(Struct):
-    """`next`: null on the last page."""
+class ProjectList(Struct, omit_defaults=True):
+    """`next`: null on the last page. `missing`: present if the page may lack projects of some shards."""
 
     projects: list[ProjectInfo]
     next: str | None
+    missing: Missing | None = None
+
+
+class DescribeProjects(ShardMessage[list[bytes]], frozen=True):
+    """`root`: the path at which the server is mounted."""
+
+    identity: Identity
+    root: str
+    ids: list[str]
 
 
 class ProjectContract(Struct):
@@ -221,7 +238,7 @@ async def get_current_user(call: RouteCall) -> CurrentUser:
 async def list_projects(call: RouteCall, query: ProjectQuery) -> ProjectList:
     """List your projects in all workspaces, including those that are shared with you."""
     if query.name is not None:
-        return await _find(call, WorkspaceAccess(call.server.services, call.identity, DEFAULT_WORKSPACE), query.name)
+        return await _find(call, await call.catalog.find_named(query.name))
     return await _list(call, await call.catalog.projects(query.page))
 
 
@@ -229,7 +246,8 @@ async def list_projects(call: RouteCall, query: ProjectQuery) -> ProjectList:
 async def list_workspace_projects(call: WorkspaceCall, query: ProjectQuery) -> ProjectList:
     """List the projects in a workspace that you can open."""
     if query.name is not None:
-        return await _find(call, call.workspace, query.name)
+        found = await call.workspace.find_named(query.name)
+        return await _find(call, ProjectListing([] if found is None else [found], None))
     return await _list(call, await call.workspace.projects(query.page))
 
 
@@ -245,13 +263,13 @@ async def create_project(call: WorkspaceCall, body: NewProject) -> ProjectInfo:
     request = None if body.id is None else f"{body.id[0]}:{body.id[1]}"
     project = await call.workspace.create(body.settings(request), body.contract, origin)
     call.created(f"/v1/projects/{project.id}")
-    return await _info(call, project)
+    return await _info(call.server, call.root, project)
 
 
 @routes.get(PROJECT, ProjectAction.VIEW)
 async def get_project(call: ProjectCall) -> ProjectInfo:
     """Get a project."""
-    return await _info(call, call.project)
+    return await _info(call.server, call.root, call.project)
 
 
 @routes.patch(PROJECT, ProjectAction.UPDATE)
@@ -264,7 +282,7 @@ async def update_project(call: ProjectCall, body: ProjectUpdate) -> ProjectInfo:
     if body.meta is not UNSET:
         changed["meta"] = encode_meta(body.meta)
     await call.project.update(**changed)
-    return await _info(call, call.project)
+    return await _info(call.server, call.root, call.project)
 
 
 @routes.delete(PROJECT, ProjectAction.DELETE)
@@ -294,30 +312,52 @@ async def list_tables(call: ProjectCall, query: VersionQuery) -> TableList:
     return TableList(contract.hash, tables, numbers)
 
 
-async def _find(call: RouteCall, workspace: WorkspaceAccess, name: str) -> ProjectList:
-    project = await workspace.find_named(name)
-    return ProjectList([] if project is None else [await _info(call, project)], None)
-
-
 async def _list(call: RouteCall, listing: ProjectListing) -> ProjectList:
-    call.server.charge(call.request, call.identity, len(listing.projects) / PROJECTS_PER_REQUEST)
-    projects: list[ProjectInfo] = []
-    for start in range(0, len(listing.projects), PROJECTS_PER_TURN):
-        part = listing.projects[start : start + PROJECTS_PER_TURN]
-        await call.wait_for_turn()
-        projects += await asyncio.gather(*[_info(call, project) for project in part])
-    return ProjectList(projects, listing.next)
+    server = call.server
+    server.charge(call.request, call.identity, len(listing.projects) / PROJECTS_PER_REQUEST)
+    projects, missing = await listing.describe(
+        server.services,
+        ProjectInfo,
+        partial(_describe, server, call.root, call.wait_for_turn),
+        partial(DescribeProjects, call.identity, call.root),
+    )
+    return ProjectList(projects, listing.next, missing)
 
 
-async def _info(call: RouteCall, project: ProjectAccess) -> ProjectInfo:
+async def _find(call: RouteCall, listing: ProjectListing) -> ProjectList:
+    """An empty list must mean that there is no such project."""
+    found = await _list(call, listing)
+    if found.missing is not None:
+        raise Unavailable(found.missing.message)
+    return found
+
+
+async def describe_for_shard(server: Backend, message: DescribeProjects) -> list[bytes]:
+    async with acting_for(server.services, message.identity) as share:
+        projects = await find_listed(server.services, message.identity, message.ids)
+        return list(map(msgspec.json.encode, await _describe(server, message.root, share.wait_for_turn, projects)))
+
+
+async def _describe(
+    server: Backend, root: str, wait_for_turn: Callable[[], Awaitable[None]], projects: list[ProjectAccess]
+) -> list[ProjectInfo]:
+    described: list[ProjectInfo] = []
+    for start in range(0, len(projects), PROJECTS_PER_TURN):
+        part = projects[start : start + PROJECTS_PER_TURN]
+        await wait_for_turn()
+        described += await asyncio.gather(*[_info(server, root, project) for project in part])
+    return described
+
+
+async def _info(server: Backend, root: str, project: ProjectAccess) -> ProjectInfo:
     """A project as the caller sees it. If its files are unreadable, it is listed with the problem."""
     record = project.record
     sees_everything = project.sees_everything
     is_listed = project.is_listed and sees_everything
-    users = call.server.sockets.connected_users(record.id) if sees_everything else []
+    users = server.sockets.connected_users(record.id) if sees_everything else []
     named = [(record.by, project.creator_name), *users] if is_listed else []
     info = ProjectInfo(
-        **asdict(ProjectDetails.of(project, call.root)),
+        **asdict(ProjectDetails.of(project, root)),
         member=project.is_member,
         connections=len(users),
         users=sorted({user for user, _ in users}) if is_listed else [],

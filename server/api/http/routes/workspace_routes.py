@@ -10,6 +10,7 @@ from msgspec.structs import asdict
 from ....catalog.quotas.workspace_quotas import Quotas
 from ....service.permissions import ServerAction, WorkspaceAction, role_name_in
 from ....service.workspace_access import WorkspaceAccess, WorkspaceUsage
+from ....shards.slot_coverage import Missing
 from ..api_route import WORKSPACE, RouteCall, RouteList, WorkspaceCall
 from ..request_body import NonNegative, PageSize
 from .sharing_routes import MEMBER
@@ -29,11 +30,12 @@ class ListedWorkspace(Struct):
     role: str | None
 
 
-class WorkspaceList(Struct):
-    """`next`: null on the last page."""
+class WorkspaceList(Struct, omit_defaults=True):
+    """`next`: null on the last page. `missing`: present if the page may lack workspaces of some shards."""
 
     workspaces: list[ListedWorkspace]
     next: str | None
+    missing: Missing | None = None
 
 
 class WorkspaceInfo(Struct):
@@ -73,9 +75,9 @@ class WorkspaceUpdate(Struct, forbid_unknown_fields=True):
 @routes.get("/v1/workspaces", ServerAction.LIST)
 async def list_workspaces(call: RouteCall, query: WorkspaceQuery) -> WorkspaceList:
     """List the workspaces in your token, or all if you are the operator."""
-    names = call.catalog.workspaces(query.after, query.limit + 1)
+    names, missing = await call.catalog.workspaces(query.after, query.limit + 1)
     page = [ListedWorkspace(name, role_name_in(call.identity, name)) for name in names[: query.limit]]
-    return WorkspaceList(page, page[-1].name if len(names) > len(page) else None)
+    return WorkspaceList(page, page[-1].name if len(names) > len(page) else None, missing)
 
 
 @routes.get(WORKSPACE, WorkspaceAction.MANAGE)
