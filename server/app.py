@@ -14,7 +14,7 @@ import asyncio
 import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AsyncExitStack, asynccontextmanager, closing
+from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -50,7 +50,7 @@ from .catalog.text_compaction import TextCompaction
 from .cluster.cluster_config import ClusterConfig
 from .cluster.node_links import NodeLinks
 from .cluster.raft_port import RaftPort
-from .common.errors import ShareliteError, Unavailable
+from .common.errors import NotProcessed, ShareliteError, Unavailable
 from .common.metrics import Metrics
 from .common.model import Commit, Result, Statement
 from .config import LOOPBACK_HOSTS, BackupPolicy, Limits, Settings, SnapshotPolicy, WebhookPolicy
@@ -69,6 +69,11 @@ from .service.authorizer import Authorizer
 from .service.follower_requests import answer_follower
 from .service.leader_sql import SqlForLeader
 from .service.services import Backup, Services
+from .shards.moves.move_source import MoveSource
+from .shards.moves.move_target import MoveTarget
+from .shards.moves.shard_identity import ShardIdentity, check_without_table
+from .shards.moves.slot_cleanup import SlotCleanup
+from .shards.moves.slot_replicas import SlotReplicas
 from .shards.router_trust import ProbeNode
 from .shards.shard_contracts import load_contracts
 from .shards.shard_links import InShard, ShardLinks
@@ -356,6 +361,7 @@ class Sharelite(Starlette):
             catalog, authorizer, self.metrics, signer, node, shards, imports, exports, scope_files, assets, texts,
             backup, webhooks, settings.limits,
         )  # fmt: skip
+        moves = await self._start_moves(services, stack)
         sockets = WebSockets(services, settings)
         backend = Backend(services, sockets, settings)
         catalog.on_access_change += [sockets.update_rights, backend.sql_sockets.update_rights, services.update_rights]
@@ -380,11 +386,32 @@ class Sharelite(Starlette):
         jobs.append(UsageMeter(catalog))
         if backup is not None:
             jobs += [backup.scheduler, backup.assets]
-        jobs += [services.asset_collection, services.workspace_deletion]
+        jobs += [services.asset_collection, services.workspace_deletion, *moves]
         for job in jobs:
             job.start()
             stack.push_async_callback(job.close)
         return backend
+
+    async def _start_moves(self, services: Services, stack: AsyncExitStack) -> list[LogFollower]:
+        """Check that the data directory fits this shard. Returns the jobs that move slots. Raises WrongDirectory."""
+        node = services.node
+        shards = services.shards
+        data = self.settings.data
+        if self._shard is None:
+            check_without_table(node.catalog, data)
+            return []
+        shard = ShardIdentity(node.catalog, shards, self._shard.table.key, data)
+        await shard.check()
+        if node.leading:
+            with suppress(NotProcessed):  # the job tries again
+                await shard.record()
+        queue_events = services.webhooks.queue_catalog_events
+        node.catalog.slots.on_loss.append(services.imports.cancel_in_slots)
+        stack.callback(MoveSource(node, shards, services.assets, queue_events, data).close)
+        stack.push_async_callback(SlotReplicas(node, shards, data).close)
+        cleanup = SlotCleanup(node, shards, data)
+        target = MoveTarget(node, shards, shard, cleanup, services.contracts, services.assets, queue_events, data)
+        return [cleanup, target]
 
     async def _assets(self, catalog: Catalog, stack: AsyncExitStack) -> AssetService:
         settings = self.settings

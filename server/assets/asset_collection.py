@@ -1,7 +1,8 @@
 """Removes the pins of deleted projects, abandoned uploads, and bytes that no pin names (SPEC J27). Leader's event loop.
 
 Only what belongs to a project of this catalog, or to one of its tombstones, is ever removed: an empty server on the
-same bucket deletes nothing. Listings only find candidates, which are checked again under the lock of their workspace.
+same bucket deletes nothing, and a shard nothing of other shards' slots. Listings only find candidates, which are
+checked again under the lock of their workspace.
 
 Bytes are deleted by the second run that finds them without a pin, because nodes cache pins and a listing is not atomic.
 A run keeps one number for each asset in memory, and nothing for its pieces.
@@ -14,7 +15,7 @@ import logging
 import time
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Collection, Iterable
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from itertools import islice
 from typing import TypeVar
 
@@ -23,8 +24,9 @@ from msgspec.structs import replace
 
 from ..catalog.catalog import Catalog
 from ..catalog.log_follower import LogFollower, Schedule
-from ..common.errors import Damaged, NotLeading, ShareliteError
+from ..common.errors import Damaged, NotLeading, ShareliteError, Unavailable
 from ..common.model import Change
+from ..common.slots import slot_of_id
 from ..storage.assets.asset_store import COMPLETE, AssetFolder, Pin, workspace_key
 from ..storage.object_store import in_parallel
 from .asset_pruning import DAY_SECONDS, KEEP_DAYS, AssetPruning
@@ -66,12 +68,18 @@ class AssetCollection(LogFollower):
     def resume(self) -> Iterable[str]:
         return list(self._deleted)
 
+    def resume_slots(self, slots: Collection[str]) -> Iterable[str]:
+        return ()
+
     def workspace_of(self, workspace: str, /) -> str:
         return workspace
 
     def _on_row_change(self, change: Change | None) -> None:
         is_wanted = self._is_active and self._assets.has_store
         if is_wanted and change is not None and change.table == "project" and change.op == "d":
+            with suppress(Unavailable):  # the catalog is being reopened; `run` checks again
+                if not self._is_own(str(change.key[0])):  # its row goes because its slot has moved
+                    return
             workspace = str((change.old or {})["workspace"])
             self._deleted[workspace].add(str(change.key[0]))
             asyncio.get_running_loop().call_soon(self.wake, workspace)
@@ -82,7 +90,7 @@ class AssetCollection(LogFollower):
         # Wait for an upload or a merge that has begun before the deletion. Later ones notice it.
         async with self._assets.lock(workspace):
             pass
-        if pins := await self._pins_of(key, projects):
+        if pins := await self._pins_of(key, filter(self._is_deleted, projects)):
             async with self._assets.lock(workspace):
                 await self._assets.unpin(workspace, pins)
         self._deleted[workspace].difference_update(projects)
@@ -174,7 +182,7 @@ class AssetCollection(LogFollower):
         """Prune the assets that `AssetPruning.note_dropped` has noted."""
         noted = defaultdict[str, list[str]](list)
         async for project, id, at in self._listed(self._assets.store.dropped()):
-            if at <= now - GRACE_SECONDS:  # the note is written before the history is dropped
+            if at <= now - GRACE_SECONDS and self._is_own(project):  # the note is written before the history is dropped
                 noted[project].append(id)
         for project, ids in noted.items():
             try:
@@ -204,7 +212,8 @@ class AssetCollection(LogFollower):
     async def _delete_unpinned(self, pinned: Collection[int], now: float) -> None:
         """Delete the assets that an earlier run has found without a pin."""
         store = self._assets.store
-        async for page in self._pages(store.unpinned()):
+        async for listed in self._pages(store.unpinned()):
+            page = [pin for pin in listed if self._is_own(pin.home)]
             await self._for_each(store.delete_unpinned, [pin for pin in page if hash(pin.folder) in pinned])
             due = defaultdict[tuple[str | None, str], list[Pin]](list)
             for pin in page:
@@ -230,6 +239,7 @@ class AssetCollection(LogFollower):
         def delete(name: str) -> None:
             if not self._is_active:  # the next leader may be pinning it again
                 raise NotLeading
+            self._catalog.slots.require(key_prefix[:2])  # and so may the next owner
             store.objects.delete(name)
 
         while pins and count < DELETED_OBJECTS:
@@ -292,13 +302,16 @@ class AssetCollection(LogFollower):
             await assets.unpin(workspace, [pin for pin in pins if pin.folder in idle])
             assets.report_changed_pins(with_size)
 
+    def _is_own(self, project: str) -> bool:
+        return self._catalog.slots.owns(slot_of_id(project))
+
     def _is_known(self, project: str) -> bool:
         projects = self._catalog.projects
-        return projects.get_any(project) is not None or projects.was_deleted(project)
+        return self._is_own(project) and (projects.get_any(project) is not None or projects.was_deleted(project))
 
     def _is_deleted(self, project: str) -> bool:
         projects = self._catalog.projects
-        return projects.get_any(project) is None and projects.was_deleted(project)
+        return self._is_own(project) and projects.get_any(project) is None and projects.was_deleted(project)
 
     async def _pages(self, items: Iterable[T]) -> AsyncIterator[list[T]]:
         """Read a listing on the threads of the store, in steps after which it can be cancelled."""

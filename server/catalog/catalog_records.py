@@ -140,12 +140,27 @@ CONTRACT: dict[str, Any] = {
             "type": "array",
             "items": {
                 "type": "object",
-                "required": ["id", "state", "generation"],
+                "required": ["id", "state", "generation", "is_final"],
                 "properties": {
                     "id": {"type": "string", "pattern": "^[0-9a-f]{2}$"},
                     "state": {"enum": list(get_args(SlotState)), "type": "string"},
                     "generation": {"type": "integer", "minimum": 1},
                     "shard": {"type": "integer", "minimum": 0},
+                    "is_final": {"type": "boolean"},
+                },
+            },
+        },
+        # One row, once the server has been a shard: see `shards/moves/shard_identity.py`.
+        "shard": {
+            "type": "array",
+            "items": {
+                "type": "object",
+                "required": ["id", "number", "key_hash"],
+                "properties": {
+                    "id": {"type": "string"},
+                    "number": {"type": "integer", "minimum": 0},
+                    "key_hash": {"type": "string"},
+                    "deployment": {"type": "string"},
                 },
             },
         },
@@ -346,16 +361,19 @@ class NodeRecord(Struct, frozen=True):
 class SlotRecord(Struct, frozen=True):
     """A slot on one shard. `generation` increases with each move, so the highest one belongs to the newest owner.
 
-    arriving  it is being copied from `shard`; it gets `generation` when it is owned
-    owned     this shard serves it
-    leaving   this shard has given it up for good, to `shard` with `generation`, and still has its files
-    left      the same, and its files are deleted
+    arriving  it is being copied from `shard`, and gets `generation` when it is owned. `is_final`: that shard is asked
+              to give it up, so the move can no longer be cancelled
+    owned     this shard serves it. `shard`, if set, is the former owner, which still has its copy
+    leaving   `shard` has it, or gets it, with `generation`: this shard has given it up for good, or has cancelled its
+              arrival. `is_final`: the copy here is no longer needed, and is being deleted
+    left      the same, and no node has anything of it, except for its tombstones
     """
 
     id: str
     state: SlotState
     generation: int
     shard: int | None = None
+    is_final: bool = False
 
 
 def encode_meta(meta: dict[str, Any]) -> str:

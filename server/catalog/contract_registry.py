@@ -7,14 +7,14 @@ import json
 import logging
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, suppress
 from typing import Any
 
 import apsw
 from msgspec import Struct
 
 from ..common.cancellation import uncancelled
-from ..common.errors import Conflict, NotFound, NotProcessed, Rejected, ShareliteError
+from ..common.errors import Conflict, NotFound, NotProcessed, Rejected, ShareliteError, WrongShard
 from ..common.model import Operation
 from ..common.names import valid_contract_name
 from ..project.contract_change import UpgradeReport
@@ -109,11 +109,12 @@ class ContractRegistry:
     async def upgrade_open(self, name: str) -> None:
         """Upgrade the open projects that use a contract, if no data is lost. The others follow when they are opened."""
         for project in self._open_projects.all():
-            user = self._projects.get_any(project.id)
+            user = self._projects.get_row(project.id)
             is_user = user is not None and (user.state, user.contract) == ("ready", name)
             if is_user and self._open_projects.get(project.id) is project:
-                async with self._open_projects.hold(project.id) as opened:
-                    await self.upgrade_to_newest(opened, self._projects.get(project.id))
+                with suppress(WrongShard):  # its new owner upgrades it
+                    async with self._open_projects.hold(project.id) as opened:
+                        await self.upgrade_to_newest(opened, self._projects.get(project.id))
 
     @uncancelled
     async def store(self, contract: Contract, by: str) -> ContractRecord:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 
 from ..common.errors import NotFound
@@ -25,6 +26,9 @@ class HistoryEraser(LogFollower):
 
     def resume(self) -> list[str]:
         return [CATALOG_ID]
+
+    def resume_slots(self, slots: Collection[str]) -> Iterable[str]:
+        return filter(self._catalog.is_being_erased, super().resume_slots(slots))
 
     async def maintain(self) -> None:
         self._interrupted.update(await asyncio.to_thread(self._catalog.projects_being_erased))

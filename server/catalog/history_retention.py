@@ -74,10 +74,7 @@ class HistoryRetention(LogFollower):
         catalog.rows.on_change.append(self._on_row_change)
 
     def wants(self, project: str) -> bool:
-        try:
-            return self._period(project) is not None
-        except Unavailable:  # the catalog is being reopened; `run` looks again
-            return True
+        return self._period(project) is not None
 
     def resume(self) -> list[str]:
         self._on_row_change(None)
@@ -140,7 +137,8 @@ class HistoryRetention(LogFollower):
         return None if days is None else days * DAY_MS
 
     async def _wake_projects(self, workspace: str) -> None:
-        if self._catalog.workspaces.get(workspace).retention_days is not None:
+        catalog = self._catalog
+        if catalog.slots.owns_workspace(workspace) and catalog.workspaces.get(workspace).retention_days is not None:
             for record in self._catalog.projects.scan(workspace=workspace):
                 self.wake(record.id)
                 await asyncio.sleep(0)

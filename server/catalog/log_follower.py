@@ -11,17 +11,17 @@ import logging
 import time
 from abc import ABC, abstractmethod
 from collections import Counter, OrderedDict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextvars import Context
 from dataclasses import dataclass
 from functools import partial
-from itertools import islice
+from itertools import chain, islice
 from math import inf
 
 import apsw
 from msgspec import Struct
 
-from ..common.errors import ShareliteError, Unavailable
+from ..common.errors import ShareliteError, Unavailable, WrongShard
 from ..processes.budget import part_of
 from .catalog import Catalog
 
@@ -109,7 +109,7 @@ class LogFollower(ABC):
     @abstractmethod
     async def run(self, project: str, /) -> float | None:
         """Do the work for a project, or a share of it. Returns the seconds until it must run again, or None to wait
-        for the next change. After an exception, it is retried with backoff."""
+        for the next change. After an exception, it is retried with backoff, except after WrongShard."""
 
     def wants(self, project: str) -> bool:
         """Whether a change can mean work. It is called for every batch of commits, so keep it cheap. If it raises
@@ -120,6 +120,11 @@ class LogFollower(ABC):
         """The projects that may have work after a start or a change of leader. They are taken a page at a time, and
         take turns with projects that change."""
         return (record.id for record in self._catalog.projects.scan() if record.state == "ready")
+
+    def resume_slots(self, slots: Collection[str]) -> Iterable[str]:
+        """The same for slots that have just moved to this shard."""
+        scan = self._catalog.projects.scan
+        return (record.id for slot in slots for record in scan(slot=slot) if record.state == "ready")
 
     def workspace_of(self, project: str, /) -> str:
         """Whose turns a run uses. It must not raise."""
@@ -138,12 +143,14 @@ class LogFollower(ABC):
     def start(self) -> None:
         self._on_change.append(self.wake)
         self._catalog.on_role.append(self._set_role)
+        self._catalog.slots.on_gain.append(self._resume_slots)
         self._set_role(self._catalog.is_leader)
 
     async def close(self) -> None:
         """Cancel all work and wait until it has ended."""
         self._on_change.remove(self.wake)
         self._catalog.on_role.remove(self._set_role)
+        self._catalog.slots.on_gain.remove(self._resume_slots)
         self._deactivate()
         if tasks := [*self._maintenance, *(task for task, _ in self._running.values())]:
             await asyncio.wait(tasks)
@@ -209,9 +216,18 @@ class LogFollower(ABC):
             task.add_done_callback(self._maintenance.discard)
         self._resume_page(from_start=True)
 
+    def _resume_slots(self, slots: Collection[str]) -> None:
+        if self._is_active:
+            is_resuming = self._to_resume is not None
+            self._to_resume = chain(self._to_resume or (), self.resume_slots(slots))
+            if not is_resuming:
+                self._resume_page()
+
     def _may_have_work(self, project: str) -> bool:
         try:
             return self.wants(project)
+        except WrongShard:
+            return False
         except Unavailable:  # the catalog is being reopened
             return True
 
@@ -280,7 +296,10 @@ class LogFollower(ABC):
 
     async def _run_in_turn(self, project: str, workspace: str) -> float | None:
         await self._catalog.scheduler.wait_for_turn(project, workspace)
-        return await self.run(project)
+        try:
+            return await self.run(project)
+        except WrongShard:  # the job of its owner continues from the same cursor
+            return None
 
     def _has_room(self, workspace: str) -> bool:
         total = self._schedule.concurrency

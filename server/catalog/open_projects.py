@@ -129,6 +129,10 @@ class OpenProjects:
         """Whether a project is closed: not open, opening, closing or failed."""
         return self._lifecycles.state(project) is None
 
+    def in_use(self) -> list[str]:
+        """The projects that are not closed."""
+        return self._lifecycles.projects()
+
     def all(self) -> Sequence[Project]:
         """The projects that are open now."""
         return list(self._projects.values())
@@ -149,13 +153,17 @@ class OpenProjects:
 
     async def retire(self, project: str, error: ShareliteError) -> None:
         """Close a project permanently. Clients are disconnected after at most 5 s."""
+        await asyncio.shield(self.begin_retiring(project, error))
+
+    def begin_retiring(self, project: str, error: ShareliteError) -> asyncio.Future[None]:
+        """Like `retire`, but returns at once. The future is done when the project is closed."""
         closed = self._closed_future(project)
         self._lifecycles.retire(project, error, self._now())
         self._run_actions()
         if project in self._projects:
             for listener in self.on_stop:
                 listener(project, error)
-        await asyncio.shield(closed)
+        return closed
 
     def stop(self, opened: Project, problem: ProjectStopped) -> None:
         """Close a project that has stopped after an error. Its next use reopens it."""

@@ -16,6 +16,7 @@ from ..common.errors import Damaged, Unavailable
 from ..common.model import Base, MergeSource
 from ..common.names import CATALOG_ID
 from ..config import Limits
+from ..pipeline.interfaces import Replicator
 from ..pipeline.write_pipeline import WritePipeline
 from ..platforms import system
 from ..project.open_pipeline import commit_first_version
@@ -34,6 +35,7 @@ from ..sync.history.named_versions import list_named_versions
 from ..sync.log.dropped_history import dropped_version
 from ..sync.log.project_log import last_commit_time, published_snapshots
 from ..sync.mutations.server_functions import ServerFunction
+from .slot_registry import WriteFence
 
 T = TypeVar("T")
 
@@ -77,6 +79,8 @@ class ProjectFolders(ABC):
         self._functions = resources.functions
         self._snapshot_stores = resources.snapshot_stores
         self._replication = replication
+        self._is_shard = resources.is_shard
+        self.fence = WriteFence(replication.require_writable)
         #: Projects that had a `HISTORY_LOST_MARKER`. A restore or an operator may have removed it since.
         self._history_lost: set[str] = set()
 
@@ -174,7 +178,10 @@ class ProjectFolders(ABC):
 
     def being_erased(self) -> list[str]:
         """The projects whose files may still contain dropped history."""
-        return [project for project in self.project_ids() if (self._folder(project) / ERASING_MARKER).exists()]
+        return [project for project in self.project_ids() if self.is_being_erased(project)]
+
+    def is_being_erased(self, project: str) -> bool:
+        return (self._folder(project) / ERASING_MARKER).exists()
 
     def _has_lost_history(self, project: str) -> bool:
         return (self._folder(project) / HISTORY_LOST_MARKER).exists()
@@ -230,6 +237,9 @@ class ProjectFolders(ABC):
         self._files.make_folder(databases.data_path.parent)
         with closing(self._open_pipeline(databases, secrets.token_hex(16))) as pipeline:
             yield pipeline
+
+    def _fenced(self, replicator: Replicator, project: str) -> Replicator:
+        return self.fence.around(replicator) if self._is_shard and project != CATALOG_ID else replicator
 
     def _functions_of(self, project: str) -> Mapping[str, ServerFunction]:
         return {} if project == CATALOG_ID else self._functions

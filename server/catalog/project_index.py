@@ -9,12 +9,15 @@ from typing import Any, Literal, NamedTuple
 import apsw
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from ..common.errors import BadRequest, NotFound
 from ..common.model import Operation
-from ..common.names import folded, split_project_name
+from ..common.names import folded, is_project_id, split_project_name
+from ..common.slots import SLOTS, slot_of_id
 from .catalog_records import ProjectRecord
 from .catalog_rows import CachedTable, CatalogRows, select, to_record
+from .slot_registry import SlotRegistry
 
 #: A leading minus reverses the order.
 ProjectOrder = Literal["created", "-created", "title", "-title"]
@@ -59,14 +62,27 @@ class ProjectPage(NamedTuple):
 
 
 class ProjectIndex:
-    """The records of all projects. Methods raise Unavailable if the catalog cannot be read."""
+    """The records of all projects. Methods raise Unavailable if the catalog cannot be read. On a shard, those that get
+    a project or a workspace of another shard raise WrongShard, and lists leave them out."""
 
-    def __init__(self, rows: CatalogRows) -> None:
+    def __init__(self, rows: CatalogRows, slots: SlotRegistry) -> None:
         self._rows = rows
+        self._slots = slots
         self._table = CachedTable(rows, "project", ("id",), ProjectRecord)
 
     def get_any(self, project: str) -> ProjectRecord | None:
         """Find a project, including those that are being created or deleted."""
+        record = self.get_row(project)
+        self._slots.require_project(project)  # afterwards, because the rows of a slot are removed after it is given up
+        return record
+
+    def get_stored(self, project: str) -> ProjectRecord | None:
+        """For replication: like `get_any`, for the projects whose files belong on this node. That includes those that
+        another shard is still fetching."""
+        return self.get_row(project) if self._slots.stores(slot_of_id(project)) else None
+
+    def get_row(self, project: str) -> ProjectRecord | None:
+        """The row of a project, whichever shard owns it."""
         return self._table.get(project) if project.isascii() and len(project) <= 32 else None
 
     def get(self, project: str) -> ProjectRecord:
@@ -78,7 +94,8 @@ class ProjectIndex:
 
     def resolve(self, project: str) -> ProjectRecord:
         """Find a project by its id, by `workspace/name`, or by its name in the default workspace. Raises NotFound."""
-        return self.by_name(*split_project_name(project)) or self.get(project)
+        record = None if is_project_id(project) else self.by_name(*split_project_name(project))
+        return record or self.get(project)
 
     def by_name(self, workspace: str, name: str) -> ProjectRecord | None:
         record = self.with_name(workspace, name)
@@ -86,6 +103,7 @@ class ProjectIndex:
 
     def with_name(self, workspace: str, name: str) -> ProjectRecord | None:
         """The project that occupies a name, even while it is being created or deleted."""
+        self._slots.require_workspace(workspace)
         fold = folded(name)
         found = self._candidates("workspace=? AND fold=?", workspace, fold)
         return next(
@@ -94,6 +112,7 @@ class ProjectIndex:
 
     def by_request(self, workspace: str, by: str, request: str) -> ProjectRecord | None:
         """Find the project that a request created, or is creating."""
+        self._slots.require_workspace(workspace)
         found = self._candidates("workspace=? AND by=? AND request=?", workspace, by, request)
         return next(
             (each for each in found if (each.workspace, each.by, each.request) == (workspace, by, request)), None
@@ -107,37 +126,56 @@ class ProjectIndex:
         """Projects that are being created or deleted."""
         return [each for each in self._candidates("state IN ('creating', 'deleting')") if each.state != "ready"]
 
-    def scan(self, *, workspace: str | None = None, contract: str | None = None) -> Iterator[ProjectRecord]:
-        """All projects in any state, or those of a workspace or a contract. They are read in pages, so you can await
-        between them. This is for background work and operators, never for a tenant's request."""
-        conditions = {"workspace=?": workspace, "contract=?": contract}
+    def scan(
+        self, *, workspace: str | None = None, contract: str | None = None, slot: str | None = None
+    ) -> Iterator[ProjectRecord]:
+        """All projects in any state, or those of a workspace, a contract or a slot. They are read in pages, so you can
+        await between them. This is for background work and operators, never for a tenant's request."""
+        return (each for each in self._scan(workspace, contract, slot) if self._slots.owns(slot_of_id(each.id)))
+
+    def scan_stored(self, slot: str | None = None) -> Iterator[ProjectRecord]:
+        """Like `scan`, for the projects that `get_stored` finds."""
+        return (each for each in self._scan(None, None, slot) if self._slots.stores(slot_of_id(each.id)))
+
+    def _scan(self, workspace: str | None, contract: str | None, slot: str | None) -> Iterator[ProjectRecord]:
+        conditions = {"workspace=?": workspace, "contract=?": contract, "id<?": slot and slot + "g"}
         where = "".join(f"{condition} AND " for condition, value in conditions.items() if value is not None)
         values = [value for value in conditions.values() if value is not None]
         order = "created, id" if workspace is not None else "id"
-        after: tuple[Any, ...] = (0, "") if workspace is not None else ("",)
+        after: tuple[Any, ...] = (0, "") if workspace is not None else (slot or "",)
         sql = f"SELECT * FROM project WHERE {where}({order}) > ({', '.join('?' * len(after))}) ORDER BY {order} LIMIT ?"
         while rows := self._rows.select(sql, *values, *after, SCAN_ROWS):
             for row in rows:
-                record = self.get_any(row["id"]) if self._rows.unapplied else to_record(row, ProjectRecord)
+                record = self.get_row(row["id"]) if self._rows.unapplied else to_record(row, ProjectRecord)
                 if record is not None:
                     yield record
             after = tuple([rows[-1][column] for column in order.split(", ")])
 
     async def count(self, workspace: str) -> int:
         """The number of projects in a workspace, in any state."""
+        self._slots.require_workspace(workspace)
         sql = "SELECT count(*) FROM project WHERE workspace=?"
         return int(await self._rows.read(lambda connection: connection.execute(sql, (workspace,)).get))
 
     async def page(self, selection: ProjectSelection, request: PageRequest) -> ProjectPage:
         """One page of the projects that are ready. Raises BadRequest for an invalid `after`."""
         after = None if request.after is None else _decode_cursor(request.after, request.order)
-        return await self._rows.read(lambda connection: _read_page(connection, selection, request, after))
+        if self._slots.is_shard:
+            wanted = SLOTS if selection.slots is None else selection.slots
+            selection = replace(selection, slots=list(filter(self._slots.owns, wanted)))
+            if selection.within is not None:
+                self._slots.require_workspace(selection.within)
+        page = await self._rows.read(lambda connection: _read_page(connection, selection, request, after))
+        if selection.within is not None:
+            self._slots.require_workspace(selection.within)
+        return page
 
     def _candidates(self, condition: str, *parameters: str) -> list[ProjectRecord]:
         """The projects that meet a condition in data.db, and those whose changes a full disk has kept out of it."""
         ids = [row["id"] for row in self._rows.select(f"SELECT id FROM project WHERE {condition}", *parameters)]
         ids += [change.key[0] for change in self._rows.unapplied if change.table == "project"]
-        return [record for id in dict.fromkeys(ids) if (record := self.get_any(id)) is not None]
+        owned = [id for id in dict.fromkeys(ids) if self._slots.owns(slot_of_id(id))]
+        return [record for id in owned if (record := self.get_row(id)) is not None]
 
 
 def _read_page(

@@ -142,6 +142,10 @@ class ProjectLifecycles:
         lifecycle = self._lifecycles.get(project)
         return None if lifecycle is None else lifecycle.state
 
+    def projects(self) -> list[str]:
+        """Those that have a state."""
+        return list(self._lifecycles)
+
     def count(self, state: State) -> int:
         return sum(lifecycle.state == state for lifecycle in self._lifecycles.values())
 

@@ -137,4 +137,5 @@ class StandaloneFolders(ProjectFolders):
         """The local file is synced already."""
 
     def _open_pipeline(self, databases: ProjectDatabases, epoch: str) -> WritePipeline:
-        return open_pipeline(databases, SingleNode(), self._functions_of(databases.project), epoch)
+        project = databases.project
+        return open_pipeline(databases, self._fenced(SingleNode(), project), self._functions_of(project), epoch)

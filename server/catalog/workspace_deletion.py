@@ -6,10 +6,11 @@ A mark in the workspace's row is the only state, so a restart or the next leader
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Collection, Iterable
+from contextlib import suppress
 from itertools import islice
 
-from ..common.errors import Unavailable
+from ..common.errors import Unavailable, WrongShard
 from ..common.model import Change
 from ..common.names import CATALOG_ID
 from .catalog import Catalog
@@ -58,6 +59,9 @@ class WorkspaceDeletion(LogFollower):
     def resume(self) -> Iterable[str]:
         return [CATALOG_ID]
 
+    def resume_slots(self, slots: Collection[str]) -> Iterable[str]:
+        return [CATALOG_ID]
+
     async def run(self, project: str) -> float | None:
         catalog = self._catalog
         workspace = catalog.workspaces.next_deleting(self._last_workspace) or catalog.workspaces.next_deleting("")
@@ -66,12 +70,13 @@ class WorkspaceDeletion(LogFollower):
         self._last_workspace = workspace
         records = list(islice(catalog.projects.scan(workspace=workspace), STEP_PROJECTS))
         if not records:
-            if not await self._shorten_queues(workspace):
-                await catalog.workspaces.remove(workspace, USER)
+            with suppress(WrongShard):  # other workspaces may be waiting
+                if not await self._shorten_queues(workspace):
+                    await catalog.workspaces.remove(workspace, USER)
             return 0.0
         idle = [record for record in records if not catalog.is_working_on(record.id)]
         for result in await asyncio.gather(*[catalog.purge(record, USER) for record in idle], return_exceptions=True):
-            if isinstance(result, BaseException):
+            if isinstance(result, BaseException) and not isinstance(result, WrongShard):
                 raise result
         return 0.0 if idle else POLL_SECONDS
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
+from itertools import islice
 from typing import Any
 from weakref import WeakValueDictionary
 
@@ -11,32 +12,41 @@ from ..common.errors import Conflict
 from ..common.model import Operation
 from .catalog_records import QUOTA_COLUMNS, WorkspaceRecord
 from .catalog_rows import CachedTable, CatalogRows, WriteCatalog, to_record
+from .slot_registry import SlotRegistry
 
 
 class WorkspaceRegistry:
-    """Event loop's thread."""
+    """On a shard, `get` raises WrongShard for the workspaces of others, and lists leave them out. Event loop's
+    thread."""
 
-    def __init__(self, rows: CatalogRows, write: WriteCatalog) -> None:
+    def __init__(self, rows: CatalogRows, write: WriteCatalog, slots: SlotRegistry) -> None:
         self._rows = rows
+        self._slots = slots
         self._write = write
         self._table = CachedTable(rows, "workspace", ("name",), WorkspaceRecord)
         self._locks = WeakValueDictionary[str, asyncio.Lock]()
 
     def get(self, name: str) -> WorkspaceRecord:
         """The settings of a workspace; the defaults if it does not exist yet."""
+        self._slots.require_workspace(name)
         return self._table.get(name) or WorkspaceRecord(name)
 
     def page(self, after: str, limit: int) -> list[WorkspaceRecord]:
         """The next workspaces, by name."""
-        rows = self._rows.select("SELECT * FROM workspace WHERE name > ? ORDER BY name LIMIT ?", after, limit)
-        return [to_record(row, WorkspaceRecord) for row in rows]
+        return list(islice(self._owned("true", after, limit), limit))
+
+    def _owned(self, condition: str, after: str, page_size: int) -> Iterator[WorkspaceRecord]:
+        sql = f"SELECT * FROM workspace WHERE {condition} AND name > ? ORDER BY name LIMIT ?"
+        while rows := self._rows.select(sql, after, page_size):
+            yield from (to_record(row, WorkspaceRecord) for row in rows if self._slots.owns_workspace(row["name"]))
+            after = rows[-1]["name"]
 
     def with_retention(self) -> Iterator[str]:
         """The workspaces that have a retention period. They are read in pages, so you can await between them."""
         sql = "SELECT retention_days, name FROM workspace WHERE (retention_days, name) > (?, ?) ORDER BY 1, 2 LIMIT 200"
         after = (0.0, "")
         while rows := self._rows.select(sql, *after):
-            yield from (row["name"] for row in rows)
+            yield from (row["name"] for row in rows if self._slots.owns_workspace(row["name"]))
             after = (rows[-1]["retention_days"], rows[-1]["name"])
 
     async def update(self, name: str, by: str, **settings: Any) -> None:
@@ -50,8 +60,7 @@ class WorkspaceRegistry:
 
     def next_deleting(self, after: str) -> str | None:
         """The next workspace, by name, that is being deleted."""
-        rows = self._rows.select("SELECT name FROM workspace WHERE deleting=1 AND name > ? ORDER BY 1 LIMIT 1", after)
-        return rows[0]["name"] if rows else None
+        return next((record.name for record in self._owned("deleting=1", after, 1)), None)
 
     async def remove(self, name: str, by: str) -> None:
         """Remove a workspace that has no projects, and the rows that cascade from it. Its quotas remain."""

@@ -158,6 +158,13 @@ class ClusterReplicator:
         with self._lock:
             return list(self._apply_queues.values())
 
+    def drop_apply_queues(self, is_dropped: Callable[[str], bool]) -> None:
+        """Discard the queues of projects that have left this cluster. If they return, they get new ones."""
+        with self._lock:
+            dropped = [self._apply_queues.pop(project) for project in list(self._apply_queues) if is_dropped(project)]
+        for apply_queue in dropped:
+            apply_queue.close()
+
     def expecting_entry(self) -> AbstractContextManager[None]:
         return self.batcher.expecting_entry()
 

@@ -133,7 +133,8 @@ class WrongShard(Misrouted):
     """This shard does not own the slot of the request, which had no effect. Clients retry, and routers ask again."""
 
     def __init__(self, slot: str) -> None:
-        super().__init__(f"this shard does not own slot {slot}: it is moving, or the request bypassed the router")
+        why = f"this shard does not own slot {slot}: it is moving, or the request bypassed the router"
+        super().__init__(why, 0.25)  # most moves pause a slot for less than that
         self.slot = slot
 
 

@@ -21,6 +21,9 @@ class NoReplication:
     #: Interrupted work is completed when the catalog is next opened.
     failover_seconds = 0.0
 
+    def require_writable(self, project: str) -> None:
+        """A project without a catalog belongs to no slot."""
+
     def submit(self, project: Project, mutation: Mutation) -> asyncio.Future[Outcome]:
         return project.submit(mutation)
 

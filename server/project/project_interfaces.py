@@ -38,6 +38,10 @@ class Replication(Protocol):
     def failover_seconds(self) -> float:
         """How long to wait for another leader to complete what this node could not."""
 
+    def require_writable(self, project: str) -> None:
+        """On a shard, before a project proposes an entry. Raises WrongShard if its slot is not owned, and NotLeading
+        while this node cannot be sure of that. Any thread."""
+
     def submit(self, project: Project, mutation: Mutation) -> asyncio.Future[Outcome]:
         """Send a mutation to the leader. The future resolves once the local feed has reached the outcome's version."""
 

@@ -9,6 +9,8 @@ from __future__ import annotations
 import asyncio
 import logging
 import secrets
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 
 from ..assets.asset_service import AssetService
 from ..cluster.node_links import RemoteError
@@ -27,7 +29,29 @@ RETRY_SECONDS = 2.0
 class FindProbe(NodeMessage[bool], frozen=True):
     """To the leader: whether its store has the object with this name in `PROBES`."""
 
-    name: str
+    name: str | None
+
+
+@asynccontextmanager
+async def put_probe(assets: AssetService) -> AsyncIterator[str | None]:
+    """The name of an empty object that is in the store until the `with` block ends; None if there is no store."""
+    if not assets.has_store:
+        yield None
+        return
+    objects = assets.store.objects
+    name = secrets.token_hex(16)
+    await assets.run(DEFAULT_WORKSPACE, objects.put, PROBES + name, b"")
+    try:
+        yield name
+    finally:
+        await assets.run(DEFAULT_WORKSPACE, objects.delete, PROBES + name)
+
+
+async def has_probe(assets: AssetService, name: str | None) -> bool:
+    """Whether this server's store is the one that `put_probe` has used."""
+    if name is None or not assets.has_store:
+        return False
+    return bool(await assets.run(DEFAULT_WORKSPACE, assets.store.objects.stat, PROBES + name))
 
 
 class AssetStoreCheck:
@@ -59,19 +83,11 @@ class AssetStoreCheck:
             await asyncio.sleep(seconds)
 
     async def _leader_sees_probe(self) -> bool:
-        objects = self._assets.store.objects
-        name = secrets.token_hex(16)
-        await self._assets.run(DEFAULT_WORKSPACE, objects.put, PROBES + name, b"")
-        try:
+        async with put_probe(self._assets) as name:
             return await self._node.ask_leader(FindProbe(name))
-        finally:
-            await self._assets.run(DEFAULT_WORKSPACE, objects.delete, PROBES + name)
 
     async def _answer(self, follower: str, probe: FindProbe) -> bool:
-        assets = self._assets
-        is_found = assets.has_store and bool(
-            await assets.run(DEFAULT_WORKSPACE, assets.store.objects.stat, PROBES + probe.name)
-        )
+        is_found = await has_probe(self._assets, probe.name)
         self._report(f"node {follower}", is_found)
         return is_found
 

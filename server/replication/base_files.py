@@ -180,7 +180,7 @@ class BaseFiles:
             await asyncio.to_thread(_append, temporary, piece.content)
             if offset + len(piece.content) >= piece.size:
                 break
-        if base not in await asyncio.to_thread(_hashes, temporary):
+        if base not in await asyncio.to_thread(base_hashes, temporary):
             temporary.unlink()
             raise Unreachable(node, True)
         await asyncio.to_thread(self._files.sync_file, temporary)
@@ -192,7 +192,7 @@ class BaseFiles:
             if await asyncio.to_thread(self._has_dropped_entries, path.parent):
                 raise BaseReplaced(path)
             raise NotFound("imported file", request.base)
-        return await asyncio.to_thread(_read, path, request.offset)
+        return await asyncio.to_thread(read_piece, path, request.offset)
 
     def _has_dropped_entries(self, folder: Path) -> bool:
         try:
@@ -220,13 +220,13 @@ def _append(path: Path, piece: bytes) -> None:
         file.write(piece)
 
 
-def _read(path: Path, offset: int) -> BasePiece:
+def read_piece(path: Path, offset: int) -> BasePiece:
     with system.using(path.parent), path.open("rb") as file:
         file.seek(offset)
         return BasePiece(path.stat().st_size, file.read(PIECE_BYTES))
 
 
-def _hashes(path: Path) -> tuple[str, str]:
+def base_hashes(path: Path) -> tuple[str, str]:
     """The hash of a file as an import and as a snapshot. The base of a restored fork is identified by the latter."""
     file_hash = hashlib.sha256()
     snapshot_hash = SnapshotHash()

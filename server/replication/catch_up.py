@@ -14,7 +14,6 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 import msgpack
-import msgspec
 
 from ..catalog.catalog import Catalog
 from ..catalog.project_folders import FilesNotHere
@@ -28,9 +27,9 @@ from ..project.project import Project
 from ..storage.files import Files
 from ..sync.log.digests import START, chain
 from ..sync.log.log_recovery import bases_of
-from ..sync.log.project_log import LogPosition, read_records
+from ..sync.log.project_log import LogPosition
 from .base_files import BaseReplaced
-from .file_copies import FetchCopy, FetchLog, FileCopies, LogPage, StoredRecord
+from .file_copies import FetchCopy, FetchLog, FileCopies, LogPage, read_page
 from .local_replicas import LocalReplicas
 from .replica_folders import ReplicaFault
 from .replicated_catalog import ReplicatedCatalog
@@ -88,6 +87,7 @@ class CatchUp:
         stored = files.read(self._path)
         if stored is not None:
             cluster.synced_index = cluster.delivered = int(stored)
+        self._trimmed_index = cluster.synced_index
 
     async def run(self) -> None:
         """Trim the journal periodically."""
@@ -112,6 +112,14 @@ class CatchUp:
     async def trim(self) -> int:
         """Sync the projects' files and let the journal discard what they contain. Returns the index up to which it
         may."""
+        upto = await self.sync_all()
+        if upto > self._trimmed_index:
+            self._trim_journal(upto)
+        self._trimmed_at = asyncio.get_running_loop().time()
+        return upto
+
+    async def sync_all(self) -> int:
+        """Sync the projects' files. Returns the index up to which a restart needs no record of the journal."""
         upto = self._cluster.delivered
         for apply_queue in self._cluster.apply_queues():
             first = apply_queue.first_unsynced
@@ -126,11 +134,10 @@ class CatchUp:
                 upto = min(upto, first - 1)
         if upto > self._cluster.synced_index:
             self.record_synced(upto)
-            self._trim_journal(upto)
-        self._trimmed_at = asyncio.get_running_loop().time()
         return upto
 
     def _trim_journal(self, upto: int) -> None:
+        self._trimmed_index = upto
         self._cluster.port.trim(upto, msgpack.packb({"node": self._links.me}))
 
     def record_synced(self, upto: int) -> None:
@@ -165,7 +172,7 @@ class CatchUp:
         await self._replicated_catalog.wait_for_index(CATALOG_ID, index)
         while not self._replicated_catalog.ready:
             await asyncio.sleep(POLL_SECONDS)
-        for record in self._catalog.projects.scan():
+        for record in self._catalog.projects.scan_stored():
             if record.state != "deleting":
                 await self._fetch_with_retries(record.id, index)
         for apply_queue in self._cluster.apply_queues():
@@ -206,7 +213,7 @@ class CatchUp:
             yield self._catalog.own
         elif self._catalog.is_creating(id):
             raise Unavailable(f"project {id} is being created")
-        elif self._catalog.projects.get_any(id) is None:
+        elif self._catalog.projects.get_stored(id) is None:
             yield None
         else:
             async with self._catalog.hold_any(id) as project:
@@ -287,9 +294,7 @@ class CatchUp:
 
     async def _handle_log(self, node: str, request: FetchLog) -> LogPage:
         async with self._hold_at_index(request.project, request.raft_index) as project:
-            digest, rows = await project.readers.log(lambda reader: read_records(reader, request.after, PAGE_BYTES))
-            records = msgspec.convert(rows, list[StoredRecord])
-            return LogPage(project.epoch, START if request.after == 0 else digest, records)
+            return await project.readers.log(lambda reader: read_page(reader, project.epoch, request.after, PAGE_BYTES))
 
     @asynccontextmanager
     async def _hold_at_index(self, id: str, index: int) -> AsyncIterator[Project]:

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Coroutine
+import secrets
+from collections.abc import Awaitable, Callable, Collection, Coroutine
 from contextlib import suppress
 from functools import partial
 from typing import Any, NoReturn
@@ -34,8 +35,9 @@ from ..common.errors import (
     Unavailable,
 )
 from ..common.metrics import Metrics
-from ..common.model import Mutation, Outcome
+from ..common.model import Edit, Mutation, MutationId, Outcome
 from ..common.names import CATALOG_ID
+from ..common.slots import slot_of_id
 from ..project.project import Project
 from ..sync.log.apply_changes import describe_file_error
 from .base_files import BaseFiles
@@ -116,6 +118,8 @@ class ClusterNode:
         self._disk_full_until = 0.0
         #: The latest term in which this node finished its work as a new leader.
         self._ready_term = 0
+        #: The latest term in which this node led with all commits of former leaders in its catalog.
+        self._catalog_term = 0
 
         self.cluster = cluster = ClusterReplicator(port, self)
         folders = ReplicaFolders(resources, self, cluster)
@@ -207,6 +211,34 @@ class ClusterNode:
         """Connect to every node named in the configuration or the catalog."""
         configured = {name: address.peer for name, address in self.config.nodes.items()}
         self.links.connect(configured | {id: node.peer for id, node in self.catalog.nodes.items()})
+
+    def require_writable(self, project: str) -> None:
+        if self._catalog_term != self.cluster.role.term:  # a former leader may have given up the slot
+            raise NotLeading
+        self.catalog.slots.require_project(project)
+
+    async def other_nodes(self) -> list[str]:
+        return await self.cluster.other_nodes()
+
+    async def flush_proposals(self) -> None:
+        # Proposals keep their order, so any entry will do. A mutation with an id gets one, even if it changes nothing.
+        assert self.catalog.own is not None, "the catalog is loaded before the services start"
+        await self.catalog.own.mutate(Mutation("sharelite", Edit(()), MutationId(secrets.token_hex(16), 1)))
+
+    async def fetch_missing(self, project: str) -> None:
+        while self.catchup.installing:
+            await asyncio.sleep(RETRY_SECONDS)
+        if self.cluster.apply_queue(project).first() is None and not await self._replicas.has_files(project):
+            await self.divergence.repair(project)
+
+    async def forget_slots(self, slots: Collection[str]) -> None:
+        index = self.cluster.delivered
+        self.cluster.drop_apply_queues(lambda project: project != CATALOG_ID and slot_of_id(project) in slots)
+        for project in await self._replicas.withdrawn():
+            if slot_of_id(project) in slots:
+                await self._replicas.restore_to_service(project)
+        if await self.catchup.sync_all() < index:
+            raise Unavailable("a project of this node cannot be synced, so its journal must be kept")
 
     def submit(self, project: Project, mutation: Mutation) -> asyncio.Future[Outcome]:
         return self._forwarding.submit(project, mutation)
@@ -326,7 +358,7 @@ class ClusterNode:
     async def wait_until_visible(self, project: str, index: int) -> None:
         try:
             await self.wait_for_index(CATALOG_ID, index)
-            if self.catalog.projects.get_any(project) is not None:
+            if self.catalog.projects.get_stored(project) is not None:
                 await self.wait_for_index(project, index)
         except (NotFound, NotProcessed) as problem:
             logger.info("answered before this node applied the change: %s", problem)
@@ -429,6 +461,7 @@ class ClusterNode:
         try:
             # The records in memory follow the catalog's log with a delay, and may lack what the former leader began.
             await self.replicated_catalog.wait_for_index(CATALOG_ID, self.cluster.delivered)
+            self._catalog_term = max(self._catalog_term, term)
             await self.catalog.lead()
             await self._after_election(self.catalog)
         except (NotProcessed, NotFound) as problem:

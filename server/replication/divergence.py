@@ -129,6 +129,11 @@ class Divergence:
             task = self._comparisons[project] = asyncio.create_task(self._repair_until_agreed(project, seq))
             task.add_done_callback(lambda _: self._comparisons.pop(project, None))
 
+    async def repair(self, project: str) -> None:
+        """Compare a project, and wait until this replica agrees with the majority."""
+        self.compare(project, None)
+        await asyncio.wait([self._comparisons[project]])
+
     async def close(self) -> None:
         tasks = list(self._comparisons.values())
         for task in tasks:
@@ -141,7 +146,7 @@ class Divergence:
         notified = False
         rebuilt = False
         reported = ""
-        while project == CATALOG_ID or self._catalog.projects.get_any(project) is not None:
+        while project == CATALOG_ID or self._catalog.projects.get_stored(project) is not None:
             repaired = False
             try:
                 verdict = await self._vote(project, seq)

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 import apsw
+import msgspec
 from msgspec import Struct
 
 from ..cluster.node_links import NodeLinks, RemoteError, Unreachable
@@ -30,7 +31,7 @@ from ..sync.log import digests
 from ..sync.log.apply_changes import POSITION
 from ..sync.log.log_entry import EntryKind, LogRecord
 from ..sync.log.log_recovery import bases_of
-from ..sync.log.project_log import ProjectLog
+from ..sync.log.project_log import ProjectLog, read_records
 from ..sync.stored_tables import read_tables
 from .peer_snapshots import CHUNKS_PER_ANSWER, FetchChunks
 
@@ -197,24 +198,9 @@ class FileCopies:
                 page = await self._request_log(FetchLog(manifest.project, log.position.seq, index), sources)
                 if page is None:
                     return False
-                await asyncio.to_thread(self._append, log, path, page)
+                await asyncio.to_thread(append_page, self._files, log, path, page, self._fetch_base)
             await asyncio.to_thread(connection.wal_checkpoint, mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
             return True
-
-    def _append(self, log: ProjectLog, path: Path, page: LogPage) -> None:
-        """Append fetched records. Worker thread. Raises Damaged if they do not continue the local log."""
-        if page.epoch != log.epoch or not page.continues(log.position.digest) or not page.records:
-            raise Damaged(path.name, f"the log of another node does not continue after entry {log.position.seq}")
-        chained = log.position.digest
-        for record in page.records:
-            chained = digests.chain(chained, record.body)
-            if chained != record.digest:
-                raise Damaged(path.name, f"another node sent a damaged entry {record.seq}")
-            for base in bases_of(record.kind, record.body):
-                self._fetch_base(log.project, base.hash)
-            if record.kind in ("cut", "start"):
-                self._files.write(path.with_name(ERASING_MARKER), b"")
-        log.receive_all([LogRecord(each.seq, each.kind, each.version, each.body) for each in page.records])
 
     def _move_into_place(self, folder: Path) -> None:
         """Move the files into place, the log last. Worker thread. Raises OSError, and Damaged if the project already
@@ -245,6 +231,33 @@ class FileCopies:
             if not is_copy_faster(opened.version - request.local_version, opened.summary.size):
                 return None
             return encode((await opened.snapshots.recent(RECENT_ENTRIES)).manifest)
+
+
+def read_page(reader: apsw.Connection, epoch: str, after: int, max_bytes: int) -> LogPage:
+    """The records of a log after a seq."""
+    digest, rows = read_records(reader, after, max_bytes)
+    return LogPage(epoch, digests.START if after == 0 else digest, msgspec.convert(rows, list[StoredRecord]))
+
+
+def append_page(
+    files: Files, log: ProjectLog, path: Path, page: LogPage, fetch_base: Callable[[str, str], None]
+) -> None:
+    """Append fetched records to the log at `path`. Worker thread. Raises Damaged if they do not continue it."""
+    if page.epoch != log.epoch or not page.continues(log.position.digest) or not page.records:
+        raise Damaged(path.name, f"the log of another node does not continue after entry {log.position.seq}")
+    chained = log.position.digest
+    records: list[LogRecord] = []
+    for record in page.records:
+        is_lost = record.kind == "lost"
+        chained = record.digest if is_lost else digests.chain(chained, record.body)
+        if chained != record.digest:
+            raise Damaged(path.name, f"another node sent a damaged entry {record.seq}")
+        for base in bases_of(record.kind, record.body):
+            fetch_base(log.project, base.hash)
+        if record.kind in ("cut", "start"):
+            files.write(path.with_name(ERASING_MARKER), b"")
+        records.append(LogRecord(record.seq, record.kind, record.version, record.digest if is_lost else record.body))
+    log.receive_all(records)
 
 
 def is_copy_faster(commits: int, size: int) -> bool:

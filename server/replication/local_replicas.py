@@ -48,6 +48,10 @@ class LocalReplicas:
         """Remove the mark of `withdraw`, durably."""
         await self._workers.run_on_pipeline_thread(self._folders.restore_to_service, project)
 
+    async def withdrawn(self) -> list[str]:
+        """The projects that have the mark of `withdraw`."""
+        return list(await self._workers.run_on_pipeline_thread(self._folders.withdrawn))
+
     async def has_files(self, project: str) -> bool:
         """Whether this node has at least the first version of a project."""
         found: bool = await self._workers.run_on_pipeline_thread(self._folders.is_complete, project)
@@ -82,6 +86,4 @@ class LocalReplicas:
 
     async def remove(self, project: str) -> None:
         """Delete this node's files of a deleted project."""
-        await self.close(project)
-        await self._catalog.delete_summary(project)
-        await self._workers.run_on_pipeline_thread(self._folders.remove, project)
+        await self._catalog.remove_files(project, NotFound("project", project))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Literal, Protocol
 
 from msgspec import Struct
@@ -64,6 +65,20 @@ class Node(Replication, Protocol):
 
     async def wait_until_visible(self, project: str, index: int) -> None:
         """Wait until this node shows a change that was made through it. A project deleted meanwhile is not an error."""
+
+    async def other_nodes(self) -> list[str]:
+        """The other members of the cluster."""
+
+    async def flush_proposals(self) -> None:
+        """Wait until each entry that was proposed so far is in its apply queue here, or can never be committed. Leader
+        only; raises NotProcessed."""
+
+    async def fetch_missing(self, project: str) -> None:
+        """Fetch a project from the other nodes if this one has no files of it, and wait for that."""
+
+    async def forget_slots(self, slots: Collection[str]) -> None:
+        """Make sure that no entry of these slots' projects is applied again, even after a restart. They may return
+        with longer logs, and old entries would rebuild a part of one. Raises Unavailable."""
 
     def problems(self) -> list[str]:
         """Reasons not to send requests to this node; empty if it is healthy."""

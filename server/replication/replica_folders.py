@@ -196,7 +196,8 @@ class ReplicaFolders(ProjectFolders):
     def _open_pipeline(self, databases: ProjectDatabases, epoch: str) -> WritePipeline:
         project = databases.project
         apply_queue = self._cluster.apply_queue(project)
-        return open_pipeline(databases, self._cluster, self._functions_of(project), epoch, apply_queue)
+        replicator = self._fenced(self._cluster, project)
+        return open_pipeline(databases, replicator, self._functions_of(project), epoch, apply_queue)
 
 
 def withdrawn_markers(data: Path) -> list[Path]:

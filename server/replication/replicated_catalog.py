@@ -19,6 +19,7 @@ import msgspec
 from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ContractRecord, NodeRecord
 from ..catalog.project_folders import FilesNotHere
+from ..catalog.slot_registry import MOVE_TAG
 from ..cluster.cluster_replicator import ClusterReplicator
 from ..common.errors import (
     CursorGone,
@@ -28,6 +29,7 @@ from ..common.errors import (
     NotWritable,
     Quarantined,
     ShareliteError,
+    WrongShard,
 )
 from ..common.model import Change
 from ..common.names import CATALOG_ID
@@ -39,6 +41,7 @@ logger = logging.getLogger(__name__)
 #: First and longest pause between attempts, in seconds; it doubles each time.
 MIN_PAUSE = 0.2
 MAX_PAUSE = 5.0
+CLOSING_PAUSE = 0.02
 #: The pause between two searches for the files of deleted projects.
 SWEEP_SECONDS = 6 * 3600.0
 
@@ -169,7 +172,7 @@ class ReplicatedCatalog:
         while not apply_queue.has_subscriber and (first := apply_queue.first()) is not None:
             try:
                 await self.wait_for_index(CATALOG_ID, first.index)  # find out whether the project exists at that point
-                record = self._catalog.projects.get_any(project)
+                record = self._catalog.projects.get_stored(project)
                 if record is None or record.state == "deleting":
                     apply_queue.close()
                 elif self._catalog.is_creating(project):  # it ends only if the event loop runs
@@ -178,6 +181,8 @@ class ReplicatedCatalog:
                     await self._replicas.apply_delivered(project)
             except Quarantined:  # the comparison between nodes decides
                 return
+            except WrongShard:  # its slot was given up, and it is still closing
+                await asyncio.sleep(CLOSING_PAUSE)
             except (apsw.Error, OSError, NotWritable) as problem:
                 logger.exception("project %s cannot apply the entries of the cluster", project)
                 self._on_io_error(problem)
@@ -216,7 +221,8 @@ class ReplicatedCatalog:
                 listener()
             return
         for commit in commits:
-            for change in decode_commit(commit.json).changes:
+            decoded = decode_commit(commit.json)
+            for change in () if decoded.tag == MOVE_TAG else decoded.changes:  # a move takes care of the files itself
                 await self._apply_change(change)
             self._applied_version = commit.version
 

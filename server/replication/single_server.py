@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Collection
 from itertools import islice
 
 from ..catalog.catalog import Catalog
@@ -67,6 +68,21 @@ class SingleServer(NoReplication):
 
     async def wait_until_visible(self, project: str, index: int) -> None:
         """A change is visible when it is acknowledged."""
+
+    def require_writable(self, project: str) -> None:
+        self.catalog.slots.require_project(project)
+
+    async def other_nodes(self) -> list[str]:
+        return []
+
+    async def flush_proposals(self) -> None:
+        """The outcome of an entry is known at once."""
+
+    async def fetch_missing(self, project: str) -> None:
+        """No other node has it."""
+
+    async def forget_slots(self, slots: Collection[str]) -> None:
+        """Entries are only in the logs of their projects."""
 
     def problems(self) -> list[str]:
         return []

@@ -15,7 +15,7 @@ import logging
 import os
 import shutil
 import time
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Callable, Collection, Coroutine, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, TypeVar
 
@@ -38,6 +38,7 @@ from ..common.errors import (
 )
 from ..common.imported_schema import SkippedItem
 from ..common.names import new_project_id
+from ..common.slots import slot_of_workspace
 from ..config import Limits
 from ..platforms import system
 from ..processes.budget import SharedSlots
@@ -142,7 +143,7 @@ class ImportService:
                 continue
             self._add(job)
             if job.state == "working":
-                record = self._catalog.projects.get_any(job.project or "")
+                record = self._catalog.projects.get_row(job.project or "")
                 job.state = "ready" if record is not None and record.state == "ready" else "receiving"
             if job.state == "receiving":
                 job.received = min(job.size, self._path(job).stat().st_size if self._path(job).exists() else 0)
@@ -161,6 +162,12 @@ class ImportService:
     def cancel_in_workspace(self, workspace: str) -> None:
         """Cancel the imports into a workspace and delete their data, in the background."""
         self._in_background(self._discard_all(self._by_workspace.get(workspace, {}).values()))
+
+    def cancel_in_slots(self, slots: Collection[str]) -> None:
+        """The same for slots that have moved to another shard, where their imports start again."""
+        for workspace in list(self._by_workspace):
+            if slot_of_workspace(workspace) in slots:
+                self.cancel_in_workspace(workspace)
 
     async def cancel_of_user(self, workspace: str, user: str) -> None:
         """Cancel the imports of a user into a workspace, and delete their data."""

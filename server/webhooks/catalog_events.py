@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from ..catalog.catalog import Catalog
 from ..catalog.log_follower import LogFollower, Schedule
+from ..catalog.slot_registry import MOVE_TAG
 from ..common.errors import CursorGone, Unavailable
 from ..common.model import Change, Commit, Key
 from ..common.names import CATALOG_ID
@@ -51,6 +52,9 @@ class CatalogEvents(LogFollower):
     def resume(self) -> list[str]:
         return [CATALOG_ID]
 
+    def resume_slots(self, slots: Collection[str]) -> list[str]:
+        return []
+
     async def run(self, project: str) -> None:
         if not self._registry.is_empty():
             await self.catch_up()
@@ -77,7 +81,7 @@ class CatalogEvents(LogFollower):
 
     async def _queue_events(self, own: Project, commits: Sequence[Commit]) -> bool:
         """Returns whether there were any."""
-        reported = [each for commit in commits for each in _reported_changes(commit)]
+        reported = [each for commit in commits if commit.tag != MOVE_TAG for each in _reported_changes(commit)]
         rows = await self._find_rows(own, reported)
         by_workspace: defaultdict[str, list[WebhookEvent]] = defaultdict(list)
         for each in reported:
@@ -124,7 +128,7 @@ class CatalogEvents(LogFollower):
         if change.op != "u":
             return change.new or change.old
         if change.table == "project":
-            project = self._catalog.projects.get_any(str(change.key[0]))
+            project = self._catalog.projects.get_row(str(change.key[0]))
             return None if project is None else {"workspace": project.workspace}
         member = self._catalog.grants.member(*map(str, change.key))
         return None if member is None else {"workspace": member.workspace, "user": member.user}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Collection
 
 from ..catalog.catalog import Catalog
 from ..catalog.log_follower import LogFollower, Schedule
@@ -49,6 +50,9 @@ class WebhookDelivery(LogFollower):
     def resume(self) -> list[str]:
         return [BACKLOG]
 
+    def resume_slots(self, slots: Collection[str]) -> list[str]:
+        return [BACKLOG]
+
     def workspace_of(self, id: str, /) -> str:
         try:
             webhook = self._registry.get(id)
@@ -65,6 +69,7 @@ class WebhookDelivery(LogFollower):
         webhook = self._registry.get(id)
         if webhook is None or not events:
             return None
+        self._catalog.slots.require_workspace(webhook.workspace)
         results = await asyncio.gather(*[self._sender.send(webhook, event.id, event.body) for event in events])
         accepted = [event.id for event, result in zip(events, results, strict=True) if result.ok]
         problem = next((result.problem for result in results if not result.ok), None)

@@ -49,7 +49,8 @@ class WebhookQueues:
         return [QueuedEvent(id, body) for id, body, _ in await self._query(FIRST_OF_EACH_PROJECT, webhook, limit)]
 
     async def append(self, webhook: str, events: Sequence[WebhookEvent]) -> None:
-        await self._append(webhook, events, [])
+        """Queue events of the catalog. A move waits for those from before the slot was given up."""
+        await self._append(webhook, events, [], is_awaited_by_move=True)
 
     async def append_changes(
         self, webhook: WebhookRecord, project: str, epoch: str, summary: ChangeSummary, at: int
@@ -80,7 +81,9 @@ class WebhookQueues:
         await self._write(webhook, _removals(webhook, oldest))
         return True
 
-    async def _append(self, webhook: str, events: Sequence[WebhookEvent], replaced: Sequence[str]) -> None:
+    async def _append(
+        self, webhook: str, events: Sequence[WebhookEvent], replaced: Sequence[str], is_awaited_by_move: bool = False
+    ) -> None:
         ((length, last_number),) = await self._query(LENGTH, webhook)
         excess = length - len(replaced) + len(events) - self._max_length
         oldest = [id for (id,) in await self._query(OLDEST, webhook, excess)] if excess > 0 else []
@@ -97,7 +100,7 @@ class WebhookQueues:
             self._last_number = max(self._last_number, last_number) + 1
             values = {"number": self._last_number, "project": event.project, "body": event.body()}
             operations.append(Operation("s", "webhook_event", (webhook, event.message_id(webhook)), values))
-        await self._write(webhook, operations)
+        await self._write(webhook, operations, is_awaited_by_move)
         for listener in self.on_append:
             listener(webhook)
 
@@ -105,10 +108,11 @@ class WebhookQueues:
         record = self._catalog.projects.get_any(project)
         return record is not None and record.state == "ready"
 
-    async def _write(self, webhook: str, operations: Sequence[Operation]) -> None:
+    async def _write(self, webhook: str, operations: Sequence[Operation], is_awaited_by_move: bool = False) -> None:
         """A webhook that is removed meanwhile is not an error."""
+        write = self._catalog.write_while_leaving if is_awaited_by_move else self._catalog.write
         try:
-            await self._catalog.write(WEBHOOK_USER, *operations)
+            await write(WEBHOOK_USER, *operations)
         except Rejected:
             if self._registry.get(webhook) is not None:
                 raise

@@ -14,6 +14,7 @@ from ..catalog.catalog_records import now
 from ..catalog.catalog_rows import CACHED_ROWS, row_operation, to_record
 from ..catalog.workspace_registry import workspace_operation
 from ..common.model import Change, Operation
+from ..common.names import new_project_id
 from ..project.project import Project
 from .webhook_events import EventType
 
@@ -81,7 +82,8 @@ class WebhookRegistry:
 
     async def add(self, workspace: str, url: str, events: Sequence[EventType], by: str) -> WebhookRecord:
         secret = SECRET_PREFIX + base64.b64encode(secrets.token_bytes(32)).decode()
-        webhook = WebhookRecord(secrets.token_hex(16), workspace, url, secret, " ".join(events), now(), by)
+        id = new_project_id(workspace)  # it begins with the slot, so that a move finds the webhook and its queue
+        webhook = WebhookRecord(id, workspace, url, secret, " ".join(events), now(), by)
         operations = [workspace_operation(workspace), row_operation("webhook", ("id",), webhook)]
         if self.is_empty():  # the catalog's log is not followed while there are no webhooks
             own = self._own()

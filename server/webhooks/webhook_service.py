@@ -31,7 +31,7 @@ class WebhookService:
         self._sender = WebhookSender(policy, limits)
         #: Workspaces that are sending a test event.
         self._testing: set[str] = set()
-        catalog_events = CatalogEvents(catalog, registry, queues)
+        self._catalog_events = catalog_events = CatalogEvents(catalog, registry, queues)
         self.jobs: list[LogFollower] = [
             WebhookDelivery(catalog, registry, queues, self._sender, policy),
             catalog_events,
@@ -41,8 +41,14 @@ class WebhookService:
     def close(self) -> None:
         self._sender.close()
 
+    async def queue_catalog_events(self) -> None:
+        """Queue the events of all commits of the catalog so far. Leader only; raises NotProcessed."""
+        if not self._registry.is_empty():
+            await self._catalog_events.catch_up()
+
     async def of_workspace(self, workspace: str) -> list[tuple[WebhookRecord, int]]:
         """The webhooks, oldest first, each with the number of events in its queue."""
+        self._catalog.slots.require_workspace(workspace)
         return [(webhook, await self._queues.length(webhook.id)) for webhook in self._registry.of_workspace(workspace)]
 
     async def add(self, workspace: str, url: str, events: Collection[EventType], by: str) -> WebhookRecord:
@@ -88,6 +94,7 @@ class WebhookService:
             self._testing.remove(workspace)
 
     def _find(self, workspace: str, id: str) -> WebhookRecord:
+        self._catalog.slots.require_workspace(workspace)
         for webhook in self._registry.of_workspace(workspace):
             if webhook.id == id:
                 return webhook

@@ -27,6 +27,8 @@ from .snapshot_retention import SnapshotAge, retired
 
 FOLDER = "snapshots"
 STAGED = ".staged"
+#: In the data directory: like `projects`, for those that are being copied from another shard.
+ARRIVING_FOLDER = "arriving"
 #: Suffix of the manifest, outside the snapshots folder, of the snapshot on which a fork's log is based.
 BASE_SNAPSHOT = ".snapshot"
 #: Size limit of the manifest cache, in bytes.
@@ -405,8 +407,9 @@ class SnapshotStores:
         return removed
 
     def _referenced(self) -> Iterator[bytes]:
-        for project in self._files.iterate_folders(self._data / "projects"):
-            with system.using(folder := self._data / "projects" / project):
-                yield from Snapshots(self._files, folder, self._cache).all_chunks()
+        for parent in (self._data / ARRIVING_FOLDER, self._data / "projects"):  # folders move in this direction
+            for project in self._files.iterate_folders(parent):
+                with system.using(folder := parent / project):
+                    yield from Snapshots(self._files, folder, self._cache).all_chunks()
         for snapshot in self._cache.held():
             yield from (snapshot.manifest.chunk(index) for index in range(snapshot.manifest.count()))

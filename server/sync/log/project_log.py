@@ -201,23 +201,21 @@ class ProjectLog:
 
     def receive_all(self, records: Sequence[LogRecord]) -> None:
         """Append consecutive records in one transaction; see `receive`."""
-        parts: list[bytes] = []
         with self.batch():
             for record in records:
                 if record.kind == "lost":
                     self.append_lost([record.body], record.version or 0)
                     continue
-                entry = None if record.version is None else decode(self._join_parts(record, parts))
-                parts = [*parts, record.body] if record.kind == "part" and record.version is None else []
+                entry = None if record.version is None else decode(self._join_parts(record))
                 self.append((record,), entry)
 
-    def _join_parts(self, record: LogRecord, parts: Sequence[bytes] = ()) -> bytes:
-        """Join the parts of an entry. `parts` are the most recent ones, which are not in the database yet."""
+    def _join_parts(self, record: LogRecord) -> bytes:
+        """Join the parts of an entry. The log has the earlier ones, perhaps after those of an abandoned entry."""
         if record.kind != "part":
             return record.body
         count = part_count(record.body)
-        before = self._connection.execute(PARTS, (record.seq - count, record.seq - 1 - len(parts)))
-        return join([*[part for (part,) in before], *parts, record.body])
+        before = self._connection.execute(PARTS, (record.seq - count, record.seq - 1))
+        return join([*[part for (part,) in before], record.body])
 
     def append(self, records: Sequence[LogRecord], entry: LogEntry | None) -> None:
         """Write the records of one entry and its outcomes in one transaction. Records that the log has are skipped.
