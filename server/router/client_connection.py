@@ -19,7 +19,7 @@ from .node_chooser import destination_of
 if TYPE_CHECKING:
     from .router_server import Router
 
-#: If no shard answers, the router allows a request for once, so that the page can read the error. Shards check the
+#: If no shard answers, the router allows the request this once, so that the page can read the error. Shards check the
 #: origin of each request themselves.
 PREFLIGHT = (
     b"access-control-allow-methods: *\r\naccess-control-allow-headers: authorization, *\r\n"
@@ -40,6 +40,7 @@ class ClientConnection(asyncio.Protocol):
         self._is_last = False
         self._is_lingering = False
         self._is_full = False
+        self._is_reading = True
         self._close_at = time.monotonic() + HEAD_SECONDS
         #: The unsent bytes at the last check, and when the client last read some.
         self._unsent = 0
@@ -67,7 +68,7 @@ class ClientConnection(asyncio.Protocol):
             self._linger()
         elif not self._is_lingering:
             self._parse(data)
-            if len(data) > SMALL_BYTES or self._request is not None and not self._request.is_complete:
+            if len(data) > SMALL_BYTES or (self._request is not None and not self._request.is_complete):
                 self._count_buffers()
 
     def _parse(self, data: bytes) -> None:
@@ -173,8 +174,9 @@ class ClientConnection(asyncio.Protocol):
         self._transport.abort()
 
     def set_reading(self, is_reading: bool) -> None:
-        if self._transport.is_closing():
+        if is_reading == self._is_reading or self._transport.is_closing():
             return
+        self._is_reading = is_reading
         if is_reading:
             self._transport.resume_reading()
         else:

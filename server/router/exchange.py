@@ -16,7 +16,7 @@ import httptools
 from ..common.errors import Unavailable
 from ..config import KIB
 from ..shards.router_trust import CLIENT_HEADER, sign_client
-from .http_messages import CHUNKED, CLOSE, UPGRADE, ClientRequest, Refused, ShardResponse
+from .http_messages import CHUNKED, CLOSE, UPGRADE, ClientRequest, Refused, ShardResponse, is_plain_response
 from .node_chooser import Destination, NodeChooser
 from .shard_node import NodeConnection
 
@@ -48,7 +48,8 @@ class Exchange:
         self._has_whole_request = False
         self._connection: NodeConnection | None = None
         self._connecting: asyncio.Task[None] | None = None
-        self._response = ShardResponse(request.method == b"HEAD")
+        #: None until the response begins, and for a plain one.
+        self._response: ShardResponse | None = None
         self._sends_chunks = False
         self._repeats = 0
         self._retry_until = math.inf
@@ -60,13 +61,13 @@ class Exchange:
 
     def start(self) -> None:
         nodes = self._nodes
-        if nodes.waiting[self._shard] >= nodes.max_waiting:
+        node = None if self._shard is None else nodes.best.get(self._shard)
+        if (node is None or node.is_late) and nodes.waiting[self._shard] >= nodes.max_waiting():
             self._give_up(Unavailable("too many requests are waiting for this shard"))
             return
         nodes.waiting[self._shard] += 1
         self._is_waiting = True
         self.send_body()
-        node = None if self._shard is None else nodes.best.get(self._shard)
         if node is not None and (connection := node.take_idle()) is not None:
             self._send_request(connection)
         else:
@@ -133,6 +134,13 @@ class Exchange:
         if self.is_websocket:
             self._client.write(data)
             return
+        if self._response is None:
+            if is_plain_response(data) and not self._client.must_close():
+                self._client.write(data)
+                self._release(is_reusable=True)
+                self._client.finish_request()
+                return
+            self._response = ShardResponse(self._request.method == b"HEAD")
         response = self._response
         try:
             response.feed(data)
@@ -146,16 +154,15 @@ class Exchange:
         if not response.has_head:
             return
         if response.is_wrong_shard:
-            self._retry(Unavailable("this workspace is moving to another shard or node"))
+            self._retry(Unavailable("this workspace is moving to another shard or node"), is_in_doubt=True)
         elif response.status != 101:
-            self._send_response()
+            self._send_response(response)
         elif response.is_upgrade and self._request.is_upgrade:
-            self._start_websocket()
+            self._start_websocket(response)
         else:
             self._shard_failed()
 
-    def _send_response(self) -> None:
-        response = self._response
+    def _send_response(self, response: ShardResponse) -> None:
         head = b""
         if not self.has_responded:
             self._begin_response()
@@ -165,14 +172,14 @@ class Exchange:
             )
         self._client.write(head + response.take_body(self._sends_chunks))
         if response.is_complete:
-            self._release()
+            self._release(is_reusable=response.keeps_alive and self._has_whole_request and not self._request.is_upgrade)
             self._client.finish_request()
 
-    def _start_websocket(self) -> None:
+    def _start_websocket(self, response: ShardResponse) -> None:
         early_frames = bytes(self._kept or b"")
         self._begin_response()
         self.is_websocket = True
-        self._client.write(self._response.head(UPGRADE) + self._response.take_body(False))
+        self._client.write(response.head(UPGRADE) + response.take_body(False))
         self._client.set_reading(True)
         self.send_frames(early_frames)
 
@@ -182,9 +189,10 @@ class Exchange:
         self._kept = None
 
     def shard_closed(self) -> None:
-        if self.has_responded and self._response.ends_with_connection:
-            self._response.is_complete = True
-            self._send_response()
+        response = self._response
+        if response is not None and self.has_responded and response.ends_with_connection:
+            response.is_complete = True
+            self._send_response(response)
         else:
             self._shard_failed()
 
@@ -197,16 +205,15 @@ class Exchange:
             self._retry(Refused(503, "unknown", why), is_allowed=False)
         else:
             self._repeats += 1
-            self._retry(Unavailable("the connection to the shard broke"), self._repeats <= MAX_REPEATS)
+            self._retry(Unavailable("the connection to the shard broke"), is_allowed=self._repeats <= MAX_REPEATS)
 
-    def _retry(self, problem: Unavailable | Refused, is_allowed: bool = True) -> None:
+    def _retry(self, problem: Unavailable | Refused, *, is_allowed: bool = True, is_in_doubt: bool = False) -> None:
         """Send the request again, or else answer with `problem`."""
         assert self._connection is not None
         self._nodes.suspect(self._connection.node.shard)
-        is_in_doubt = self._response.is_wrong_shard
         self._release()
         if is_allowed and self._kept is not None and self._may_retry():
-            self._response = ShardResponse(self._request.method == b"HEAD")
+            self._response = None
             self._connecting = asyncio.create_task(self._connect(is_in_doubt))
             return
         if is_in_doubt:  # the client's next attempt needs a newer map
@@ -220,20 +227,19 @@ class Exchange:
     def _give_up(self, problem: Unavailable | Refused) -> None:
         self._client.refuse(problem if isinstance(problem, Refused) else Refused(503, problem.code, str(problem)))
 
-    def _release(self) -> None:
-        """Reuse the connection only if both messages have ended on it."""
+    def _release(self, is_reusable: bool = False) -> None:
+        """`is_reusable`: whether both messages have ended on the connection."""
         connection = self._connection
         if connection is None:
             return
         self._connection = connection.receiver = None
         transport = connection.transport
-        is_clean = self._has_whole_request and self._response.is_complete and not self._request.is_upgrade
         if transport.is_closing():
             return
         if self.is_websocket:
             transport.resume_reading()
             transport.close()
-        elif is_clean and self._response.keeps_alive and not transport.get_write_buffer_size():
+        elif is_reusable and not transport.get_write_buffer_size():
             transport.resume_reading()
             connection.node.put_idle(connection)
         else:
@@ -260,7 +266,8 @@ class Exchange:
 
     @property
     def is_endless(self) -> bool:
-        return self.is_websocket or self._response.noted.get(b"content-type", b"").startswith(b"text/event-stream")
+        kind = b"" if self._response is None else self._response.noted.get(b"content-type", b"")
+        return self.is_websocket or kind.startswith(b"text/event-stream")
 
     @property
     def buffered(self) -> int:

@@ -6,6 +6,7 @@ where the router saw one (RFC 9112 section 11.2).
 
 from __future__ import annotations
 
+import re
 from http import HTTPStatus
 
 import httptools
@@ -28,6 +29,11 @@ CLOSE = b"connection: close\r\n"
 OWN_HEADERS = (
     b"cache-control: no-store\r\nx-content-type-options: nosniff\r\n"
     b"access-control-allow-origin: *\r\naccess-control-expose-headers: retry-after\r\n"
+)
+
+PLAIN_HEAD = re.compile(
+    rb"HTTP/1\.1 20[01] [^\r]*+\r\n(?:content-length: ([0-9]{1,9})\r\n|(?!%b)[a-z-]++: [^\r]*+\r\n)*\r\n"
+    % b"|".join(name + b":" for name in sorted(HOP_BY_HOP))
 )
 
 
@@ -136,7 +142,9 @@ class ClientRequest(_Message):
                     raise Refused(400, "bad_request", "the request is not HTTP") from None
                 self.has_surplus = True
             if self._overhead >= self._max_head_bytes:
-                raise Refused(431, "too_large", f"headers: at most {self._max_head_bytes / KIB:g} KiB")
+                if not self.is_complete:
+                    raise Refused(431, "too_large", f"headers: at most {self._max_head_bytes / KIB:g} KiB")
+                self.has_surplus = True
 
     def on_url(self, url: bytes) -> None:
         self.target += url
@@ -233,6 +241,13 @@ class ShardResponse(_Message):
     def head(self, more: bytes) -> bytes:
         line = STATUS_LINES.get(self.status) or b"HTTP/1.1 %d \r\n" % self.status
         return b"%b%b%b\r\n" % (line, self.headers(), more)
+
+
+def is_plain_response(data: bytes) -> bool:
+    """Whether this is one whole, successful response that needs no change. Most are, and not parsing them saves a third
+    of the router's work."""
+    head = PLAIN_HEAD.match(data)
+    return head is not None and head[1] is not None and head.end() + int(head[1]) == len(data)
 
 
 def own_response(request: ClientRequest, status: int, content: object, more: bytes) -> bytes:

@@ -7,8 +7,10 @@ import posixpath
 import time
 import zlib
 from collections import Counter
-from typing import NamedTuple
+from collections.abc import Callable
 from urllib.parse import parse_qs, unquote
+
+from msgspec import Struct
 
 from ..catalog.catalog_records import SlotRecord
 from ..common.errors import Unavailable
@@ -17,13 +19,13 @@ from ..shards.shard_client import ShardClient, ShardUnavailable
 from ..shards.shard_table import ShardTable
 from ..shards.slot_map import FetchSlots, SlotMap, SlotMoving
 from .http_messages import ClientRequest, Refused
-from .shard_node import RouterTiming, ShardNode
+from .shard_node import MIN_PROBE_INTERVAL, RouterTiming, ShardNode
 
 #: The slots are fetched at least this often, so that a second claim to one is noticed.
 REFRESH_SECONDS = 10.0
 
 
-class Destination(NamedTuple):
+class Destination(Struct, frozen=True):
     """The owner of `slot`, or `shard`, or any shard. In the last case, one client keeps getting the same."""
 
     path: str
@@ -52,9 +54,11 @@ def destination_of(request: ClientRequest, client: str) -> Destination:
 
 
 class NodeChooser:
-    """`max_waiting`: the most requests that may wait for one shard, so that a stuck one cannot take all connections."""
+    """`max_waiting` returns how many requests may wait for a shard that seems stuck."""
 
-    def __init__(self, table: ShardTable, timing: RouterTiming, needs_authentication: bool, max_waiting: int) -> None:
+    def __init__(
+        self, table: ShardTable, timing: RouterTiming, needs_authentication: bool, max_waiting: Callable[[], int]
+    ) -> None:
         self.table = table
         self.timing = timing
         self.max_waiting = max_waiting
@@ -97,11 +101,11 @@ class NodeChooser:
             return self.best[shard]
         if destination.slot is not None:
             shard = await self._find_owner(destination.slot, until)
-        elif destination.shard is None:
-            await self._probe(list(self.nodes))
+        elif destination.shard is None or destination.shard in self.nodes:
+            if is_in_doubt:  # the node that has refused is being probed
+                await asyncio.sleep(MIN_PROBE_INTERVAL)
+            await self._probe(list(self.nodes) if destination.shard is None else [destination.shard])
             shard = self.shard_of(destination)
-        elif destination.shard in self.nodes:
-            await self._probe([destination.shard])
         else:
             raise Refused(404, "not_found", f"the shard table has no shard {destination.shard}")
         if shard is None:

@@ -46,13 +46,17 @@ class Router:
         self.limits = limits or Limits()
         self.proxies = proxies or TrustedProxies.from_environment()
         # A client needs a second file for its connection to the shard, and some of those stay open without one.
-        connections = min(self.limits.connections, system.open_file_limit() // 3)
-        self.limit = ConnectionLimit(connections, self.limits.connection_buffers)
-        self.nodes = NodeChooser(table, timing or RouterTiming(), not is_loopback(self._host), max(1, connections // 2))
+        self._max_clients = min(self.limits.connections, system.open_file_limit() // 3)
+        self.limit = ConnectionLimit(self._max_clients, self.limits.connection_buffers)
+        self.nodes = NodeChooser(table, timing or RouterTiming(), not is_loopback(self._host), self._max_waiting)
         self.clients: set[ClientConnection] = set()
         self.requests = 0
         #: The router's own error responses, by code.
         self.errors = Counter[str]()
+
+    def _max_waiting(self) -> int:
+        """As many as there is still room for, so that a stuck shard leaves connections for the others."""
+        return max(self._max_clients - len(self.clients), self._max_clients // 100, 1)
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:

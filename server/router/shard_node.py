@@ -115,6 +115,11 @@ class ShardNode:
         """The highest is best. Followers would forward writes to the leader. Without one, the nodes take turns."""
         return not self.timeouts, self._is_leading, self._answered_at
 
+    @property
+    def is_late(self) -> bool:
+        """Whether the answer to a probe is overdue."""
+        return time.monotonic() - self._answered_at > 1.5 * self._timing.check
+
     def take_idle(self) -> NodeConnection | None:
         while self.idle:
             connection, since = self.idle.popitem()

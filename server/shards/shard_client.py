@@ -89,7 +89,7 @@ class ShardClient:
         problems = [] if urls else [f"{self.table.path} has no address for it"]
         for url in sorted(urls, key=lambda url: url != self._preferred.get(shard)):
             try:
-                answer = await self.request_node(shard, url, message, message.seconds)
+                answer = await self.request_node(shard, url, message, message.seconds, CONNECT_SECONDS)
             except Unavailable as problem:
                 problems.append(f"{url}: {problem.why}")
             except (asyncio.CancelledError, MutationOutcomeUnknown):  # or a hanging node would always be asked first
@@ -100,11 +100,13 @@ class ShardClient:
                 return answer
         raise ShardUnavailable(shard, "; ".join(problems))
 
-    async def request_node(self, shard: int, url: str, message: ShardMessage[AnswerT], seconds: float) -> AnswerT:
+    async def request_node(
+        self, shard: int, url: str, message: ShardMessage[AnswerT], seconds: float, connect_seconds: float | None = None
+    ) -> AnswerT:
         """Ask one node of a shard. Raises Unavailable, NoAnswer, RemoteError."""
         body = msgspec.msgpack.encode(request_frame(0, message))
         headers = {SIGNATURE_HEADER: _signature(self.table.key, int(time.time()), hashlib.sha256(body).hexdigest())}
-        timeout = httpx.Timeout(seconds, connect=CONNECT_SECONDS)
+        timeout = httpx.Timeout(seconds, connect=connect_seconds or seconds)
         try:
             response = await self._http.post(
                 f"{url}{MESSAGES_PATH}{shard}", content=body, headers=headers, timeout=timeout

@@ -18,6 +18,7 @@ import os
 import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import msgspec
 from msgspec import Struct
@@ -92,13 +93,20 @@ def _parse(path: Path, text: bytes) -> _TableFile:
             raise InvalidClusterConfig(path, f"shards.{number}: expected a number up to 255 with at least one URL")
         urls[:] = [url.rstrip("/") for url in urls]
         for url in urls:
-            if not URL.match(url):
+            if not _is_url(url):
                 why = f"expected http://host:port or https://host:port, got {url!r}"
                 raise InvalidClusterConfig(path, f"shards.{number}: {why}")
             if shard_of.setdefault(url, number) != number:
                 raise InvalidClusterConfig(path, f"shards.{number}: {url} already belongs to shard {shard_of[url]}")
     file.shards = dict(sorted(file.shards.items()))
     return file
+
+
+def _is_url(url: str) -> bool:
+    try:
+        return bool(URL.match(url) and urlsplit(url).hostname) and urlsplit(url).port != 0
+    except ValueError:  # of the port or an IPv6 address
+        return False
 
 
 def table_to_toml(addresses: Addresses, key_file: str) -> str:

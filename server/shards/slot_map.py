@@ -15,7 +15,7 @@ from .shard_client import ShardMessage, ShardUnavailable
 #: The least seconds between two requests to one shard, and the rate for all shards together.
 MIN_INTERVAL = 0.1
 MAX_FETCHES_PER_SECOND = 40
-#: How long a search waits for shards that failed the last time, and for the others once it has found an owner.
+#: How long a search waits for shards that failed the last time, and for a second claim to a slot that was unknown.
 COMEBACK_SECONDS = 1.0
 SECOND_CLAIM_SECONDS = 0.25
 
@@ -65,15 +65,28 @@ class SlotMap:
     async def find_again(self, slot: str) -> int:
         """Ask the shards for the owner, because the known one has refused or is down. A shard that hangs delays this
         only briefly, unless it has answered until now and no other shard claims the slot. Raises Unavailable."""
-        former = self.known_owner(slot)
+        was_unknown = self.known_owner(slot) is None
         fetches = self.refresh_soon(self._numbers())
         pending = set(fetches)
-        while self.known_owner(slot) in (None, former) and any(fetches[each] not in self.problems for each in pending):
-            _, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
-        if pending:  # another shard may have come back, or may claim the slot as well
-            is_found = self.known_owner(slot) not in (None, former)
-            await asyncio.wait(pending, timeout=SECOND_CLAIM_SECONDS if is_found else COMEBACK_SECONDS)
+        answered: set[int] = set()
+        while pending and self._claimant(slot) not in answered:
+            seconds = COMEBACK_SECONDS if all(fetches[each] in self.problems for each in pending) else None
+            done, pending = await asyncio.wait(pending, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
+            if not done:
+                break
+            answered |= {fetches[each] for each in done} - self.problems.keys()
+        if pending and was_unknown and self.known_owner(slot) is not None:
+            await asyncio.wait(pending, timeout=SECOND_CLAIM_SECONDS)
         return owner_of(slot, self.records)
+
+    def _claimant(self, slot: str) -> int | None:
+        """The shard that has the last word on a slot: its owner, or the target of its move."""
+        try:
+            return owner_of(slot, self.records)
+        except SlotMoving as move:
+            return move.target
+        except Unavailable:
+            return None
 
     async def refresh(self) -> None:
         """Ask all shards, and wait for all."""

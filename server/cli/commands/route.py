@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 
 import click
@@ -16,6 +17,7 @@ from ...config import Limits
 from ...platforms import system
 from ...router.router_server import Router
 from ...shards.shard_table import ShardTable
+from ..command_failed import CommandFailed
 from ..limit_options import parse_limits
 from ..server_setup import DEFAULT_PORT, LEVELS, PORT, bind_socket, start_listening, start_service, tune
 
@@ -32,6 +34,11 @@ logger = logging.getLogger(__name__)
     help="The port to listen on; 0 selects a free one and prints it.",
 )
 @click.option("--host", default="127.0.0.1", show_default=True, help="The address to listen on.")
+@click.option(
+    "--metrics-port",
+    type=click.IntRange(1, 65535),
+    help="Serve the router's own Prometheus metrics on this port, without authentication.",
+)
 @click.option(
     "--limit",
     "limits",
@@ -58,7 +65,15 @@ logger = logging.getLogger(__name__)
     expose_value=False,
     help="Run as a Windows service and append all output to this file.",
 )
-def route(table: Path, port: int, host: str, limits: Limits, form: logs.LogFormat | None, log_level: str) -> None:
+def route(
+    table: Path,
+    port: int,
+    host: str,
+    metrics_port: int | None,
+    limits: Limits,
+    form: logs.LogFormat | None,
+    log_level: str,
+) -> None:
     """Start a router, which gives the shards in the file TABLE one address.
 
     A router has no state, so you can run any number of them. It follows changes of the file, and moves of slots. If the
@@ -73,12 +88,21 @@ def route(table: Path, port: int, host: str, limits: Limits, form: logs.LogForma
     """
     logs.set_up(form or ("rich" if sys.stderr.isatty() else "json"), log_level)
     shards = ShardTable(table)
-    with bind_socket(host, port) as listener:
+    with ExitStack() as stack:
+        listener = stack.enter_context(bind_socket(host, port))
         address = f"http://{'[' + host + ']' if ':' in host else host}:{listener.getsockname()[1]}"
         start_listening(listener)
+        router = Router(shards, listener, limits)
+        if metrics_port is not None:
+            from ...router.router_metrics import serving_metrics  # the import would slow every start
+
+            try:
+                stack.enter_context(serving_metrics(router, host, metrics_port))
+            except OSError as problem:
+                raise CommandFailed(f"--metrics-port {metrics_port}: {problem.strerror}; choose another") from None
         tune()
         with asyncio.Runner(loop_factory=system.new_event_loop) as runner:
-            runner.run(_route(Router(shards, listener, limits), table, address))
+            runner.run(_route(router, table, address))
 
 
 async def _route(router: Router, table: Path, address: str) -> None:
