@@ -60,6 +60,8 @@ class ClientConnection(asyncio.Protocol):
         self._router.clients.discard(self)
         self._router.limit.remove(self._transport)
         self._end_exchange()
+        if self._request is not None:
+            self._request.close()
 
     def data_received(self, data: bytes) -> None:
         if self._exchange is not None and self._exchange.is_websocket:
@@ -91,7 +93,8 @@ class ClientConnection(asyncio.Protocol):
         self._close_at = math.inf  # the shard limits the time for the body
         router.limit.set_busy(self._transport, True)
         router.requests += 1
-        address, scheme = self._peer, "http"
+        address = self._peer
+        scheme = "http"
         if self._is_proxy:
             if b"x-forwarded-for" in request.noted:
                 address = router.proxies.client(address, request.noted[b"x-forwarded-for"])
@@ -136,6 +139,7 @@ class ClientConnection(asyncio.Protocol):
         request = self._request
         assert request is not None
         self._end_exchange()
+        request.close()
         self._request = None
         self._router.limit.set_busy(self._transport, False)
         self.set_reading(True)

@@ -122,7 +122,7 @@ class Exchange:
     def _send_request(self, connection: NodeConnection) -> None:
         assert self._kept is not None
         self._connection = connection
-        connection.receiver = self
+        connection.listener = self
         client = sign_client(self._nodes.table.key, connection.node.shard, self._scheme, self._destination.client)
         body = b""
         if not self._request.is_upgrade:
@@ -232,7 +232,9 @@ class Exchange:
         connection = self._connection
         if connection is None:
             return
-        self._connection = connection.receiver = None
+        self._connection = connection.listener = None
+        if self._response is not None:
+            self._response.close()
         transport = connection.transport
         if transport.is_closing():
             return

@@ -56,6 +56,7 @@ class _Message:
     #: Headers that are not passed on as they are, and those that the router reads as well.
     REMOVED: frozenset[bytes]
     NOTED: frozenset[bytes]
+    _parser: httptools.HttpRequestParser | httptools.HttpResponseParser
 
     def __init__(self) -> None:
         self.noted: dict[bytes, bytes] = {}
@@ -65,7 +66,7 @@ class _Message:
         self.has_surplus = False
         self.is_upgrade = False
         self.keeps_alive = False
-        self._lines: list[bytes] = []
+        self._lines = bytearray()
         self._body: list[bytes] = []
 
     def on_message_begin(self) -> None:
@@ -80,19 +81,19 @@ class _Message:
             self.noted[name] = self.noted[name] + b"," + value if name in self.noted else value
             if name in self.REMOVED:
                 return
-        self._lines.append(b"%b: %b\r\n" % (name, value))
+        self._lines += b"%b: %b\r\n" % (name, value)
 
     def on_body(self, body: bytes) -> None:
         self._body.append(body)
 
     def headers(self) -> bytes:
         """The lines for the next hop, without Transfer-Encoding."""
-        lines = self._lines
+        lines = bytes(self._lines)
         if b"connection" in self.noted:
             named = {name.strip() for name in self.noted[b"connection"].lower().split(b",")} - HOP_BY_HOP
             if named := named - {b"close", b"content-length", b"host"}:
-                lines = [line for line in lines if line.partition(b":")[0] not in named]
-        return b"".join(lines)
+                return b"".join(line for line in lines.splitlines(True) if line.partition(b":")[0] not in named)
+        return lines
 
     def take_body(self, as_chunks: bool) -> bytes:
         """What has arrived since the last call. Do not call it again once it has returned the end."""
@@ -102,12 +103,17 @@ class _Message:
             return body
         return (b"%x\r\n%b\r\n" % (len(body), body) if body else b"") + (b"0\r\n\r\n" if self.is_complete else b"")
 
+    def close(self) -> None:
+        """The parser and this object refer to each other, so they would wait for the garbage collector."""
+        del self._parser
+
 
 class ClientRequest(_Message):
     """After a websocket handshake, all further bytes count as its body."""
 
     REMOVED = HOP_BY_HOP | {CLIENT_HEADER, b"x-forwarded-for", b"x-forwarded-proto"}
     NOTED = REMOVED | {b"content-length", b"access-control-request-method"}
+    _parser: httptools.HttpRequestParser
 
     def __init__(self, max_head_bytes: int) -> None:
         super().__init__()
@@ -194,6 +200,7 @@ class ShardResponse(_Message):
 
     REMOVED = HOP_BY_HOP
     NOTED = REMOVED | {b"content-length", b"content-type", b"retry-after"}
+    _parser: httptools.HttpResponseParser
 
     def __init__(self, is_for_head: bool) -> None:
         super().__init__()

@@ -40,7 +40,7 @@ class RouterTiming(Struct, frozen=True):
     move: float = 3.0
 
 
-class Receiver(Protocol):
+class NodeListener(Protocol):
     """The user of a connection to a node."""
 
     def shard_sent(self, data: bytes) -> None: ...
@@ -55,31 +55,31 @@ class NodeConnection(asyncio.Protocol):
 
     def __init__(self, node: ShardNode) -> None:
         self.node = node
-        self.receiver: Receiver | None = None
+        self.listener: NodeListener | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast(asyncio.Transport, transport)
         self.node.connections.add(self)
 
     def data_received(self, data: bytes) -> None:
-        if self.receiver is None:
+        if self.listener is None:
             self.transport.abort()
         else:
-            self.receiver.shard_sent(data)
+            self.listener.shard_sent(data)
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.node.connections.discard(self)
         self.node.idle.pop(self, None)
-        if self.receiver is not None:
-            self.receiver.shard_closed()
+        if self.listener is not None:
+            self.listener.shard_closed()
 
     def pause_writing(self) -> None:
-        if self.receiver is not None:
-            self.receiver.shard_is_full(True)
+        if self.listener is not None:
+            self.listener.shard_is_full(True)
 
     def resume_writing(self) -> None:
-        if self.receiver is not None:
-            self.receiver.shard_is_full(False)
+        if self.listener is not None:
+            self.listener.shard_is_full(False)
 
 
 class ShardNode:

@@ -132,7 +132,8 @@ def test_requests_follow_the_leader_of_a_cluster(first: ScriptedShard, tmp_path:
     with scripted_shard(0, "00") as leader:
         with router_thread(table_of(tmp_path, first, leader), timing=RouterTiming(0.1, TIMEOUT, TIMEOUT)) as router:
             assert {node_for(router) for _ in range(5)} == {leader.url}
-            first.is_leading, leader.is_leading = True, False
+            first.is_leading = True
+            leader.is_leading = False
             wait_for(lambda: node_for(router) == first.url)
             first.stop()
             assert node_for(router) == leader.url

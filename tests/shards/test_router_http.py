@@ -12,7 +12,7 @@ from pathlib import Path
 
 import httpx
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from sharelite.config import Limits
@@ -299,7 +299,6 @@ def test_a_stopping_router_finishes_requests_and_closes_websockets(shard: Script
 
 
 @given(st.lists(st.binary(min_size=1, max_size=40), max_size=4), st.booleans(), st.integers(1, 60), st.binary())
-@settings(max_examples=100, deadline=None)
 def test_a_body_never_includes_what_follows(parts: list[bytes], is_chunked: bool, step: int, surplus: bytes) -> None:
     body = b"".join(parts)
     data = POST + b"content-length: %d\r\n\r\n%b" % (len(body), body)
