@@ -174,10 +174,10 @@ class NodeChooser:
             return
         former = {(node.shard, node.url): node for node in self.all_nodes()}
         self.nodes = {
-            shard: [former.pop((shard, url), None) or self._new_node(shard, url) for url in urls]
+            shard: [former.get((shard, url)) or self._new_node(shard, url) for url in urls]
             for shard, urls in addresses.items()
         }
-        self._removed += former.values()
+        self._removed += set(former.values()) - set(self.all_nodes())
         for shard in list(self.best):
             self._choose_best(shard)
 
