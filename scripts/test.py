@@ -35,6 +35,7 @@ PORTABLE = (
     "tests/http/test_imports.py",
     "tests/http/test_shared_text.py",
     "tests/cluster/test_divergence.py",
+    "tests/shards/test_serve_shards.py",
     "tests/crash/test_damaged_files.py",
 )
 

@@ -7,11 +7,14 @@ import logging
 import os
 import socket
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import click
 
 from ..common.connection_limit import BACKLOG
+from ..common.errors import DiskError
 from ..platforms import system
 from .command_failed import CommandFailed
 
@@ -91,3 +94,16 @@ def start_listening(listener: socket.socket) -> None:
 def _listen_error(host: str, port: int, problem: OSError) -> CommandFailed:
     why = os.strerror(problem.errno) if problem.errno else str(problem)
     return CommandFailed(f"cannot listen on {host} port {port}: {why}; choose another --port, or 0 for any free one")
+
+
+@contextmanager
+def data_directory_errors(data: Path) -> Iterator[None]:
+    """Report operating system errors as errors of the data directory."""
+    try:
+        yield
+    except DiskError as problem:
+        raise CommandFailed(f"{data}: {problem.why}; fix this, then start the server again") from problem
+    except OSError as problem:
+        raise CommandFailed(f"{problem.filename or data}: {problem.strerror or problem}") from problem
+    except KeyboardInterrupt:
+        pass

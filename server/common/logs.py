@@ -61,8 +61,8 @@ def extra_fields(record: logging.LogRecord) -> dict[str, Any]:
     return {name: value for name, value in vars(record).items() if name not in STANDARD_FIELDS}
 
 
-def set_up(form: LogFormat, level: str = "INFO", stream: TextIO | None = None) -> logging.Handler:
-    """Log to a stream (default: standard error)."""
+def set_up(form: LogFormat, level: str = "INFO", stream: TextIO | None = None, **fields: object) -> logging.Handler:
+    """Log to a stream (default: standard error). `fields` are added to each line."""
     handler: logging.Handler
     if form == "json":
         handler = logging.StreamHandler(stream or sys.stderr)
@@ -70,6 +70,13 @@ def set_up(form: LogFormat, level: str = "INFO", stream: TextIO | None = None) -
     else:
         handler = RichHandler(console=Console(file=stream or sys.stderr), show_path=False, rich_tracebacks=False)
         handler.setFormatter(TextFormatter("%(message)s"))
+
+    def add_fields(record: logging.LogRecord) -> bool:
+        vars(record).update(fields | vars(record))
+        return True
+
+    if fields:
+        handler.addFilter(add_fields)
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(level)
@@ -77,3 +84,13 @@ def set_up(form: LogFormat, level: str = "INFO", stream: TextIO | None = None) -
     for name in ("uvicorn.error", "uvicorn.access", "httpx", "httpcore"):
         logging.getLogger(name).setLevel("WARNING")
     return handler
+
+
+def relay(line: str) -> None:
+    """Log a JSON line of another process in the format of this one."""
+    fields = json.loads(line)
+    del fields["at"]
+    level = fields.pop("level").upper()
+    text = "\n".join(fields.pop(name) for name in ("message", "exception") if name in fields)
+    standard = {"name": fields.pop("logger"), "levelname": level, "levelno": logging.getLevelName(level), "msg": text}
+    logging.getLogger().handle(logging.makeLogRecord(fields | standard))

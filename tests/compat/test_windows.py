@@ -16,6 +16,7 @@ from scripts.browser import FLAGS, find
 from scripts.test import PORTABLE
 from scripts.windows import windows_path
 from tests.browser.test_hello_example import add
+from tests.shards.test_serve_shards import is_unlocked
 from tests.support.cluster_processes import NodeProcess
 from tests.support.emulated_servers import check_mixed_cluster, run_tests
 from tests.support.free_ports import free_port
@@ -92,6 +93,14 @@ def test_the_demo_starts_and_ctrl_c_stops_it(tmp_path: Path) -> None:  # X3
     assert "Traceback" not in server.log.read_text()
 
 
+def test_ctrl_c_stops_all_shards(tmp_path: Path) -> None:  # K25
+    with WindowsServer(tmp_path / "data", "--shards", "2") as server:
+        assert server.process
+        server.process.send_signal(signal.SIGINT)
+        assert server.process.wait(TIMEOUT) == 0
+    assert is_unlocked(server.data) and '"level": "error"' not in server.log.read_text()
+
+
 def wine(*command: str) -> None:
     subprocess.run([*windows.WINE, *command], stdin=subprocess.DEVNULL, check=True, timeout=TIMEOUT)
 
@@ -102,11 +111,12 @@ def power_off() -> None:
         subprocess.run([*windows.ENVIRONMENT, "wineserver", option], timeout=TIMEOUT)
 
 
-def test_a_service_starts_at_boot_and_stops_on_request(tmp_path: Path) -> None:  # X3
+@pytest.mark.parametrize("options", [(), ("--shards", "2")], ids=["one server", "shards"])
+def test_a_service_starts_at_boot_and_stops_on_request(tmp_path: Path, options: tuple[str, ...]) -> None:  # X3
     port = free_port()
     log = tmp_path / "日志.log"
     serve = [windows_path(windows.SHARELITE), "serve", windows_path(tmp_path / "data"), "--port", str(port)]
-    command = subprocess.list2cmdline([*serve, "--windows-service", windows_path(log)])
+    command = subprocess.list2cmdline([*serve, *options, "--windows-service", windows_path(log)])
 
     def is_ready() -> bool:
         with suppress(httpx.TransportError):

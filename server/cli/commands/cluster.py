@@ -10,11 +10,13 @@ from typing import Any
 import click
 
 from ...cluster.cluster_config import ClusterConfig, NodeAddress, is_loopback, new_key, read_cluster_config, to_toml
+from ...shards.shard_table import ShardTable
 from ...storage.directory_lock import DirectoryLock
 from ...storage.files import Files
 from ...storage.node_identity import identity, in_cluster, update_identity
 from ..command_failed import CommandFailed
 from ..remote_server import RemoteServer, on_shard, pass_server, server_options, shard_option
+from ..supervisor.shard_folders import ShardFolders
 from ..text_table import print_table
 
 KEY_FILE = "cluster.key"
@@ -77,6 +79,8 @@ def init(
                 node = identity(Files(), data).node
                 why = f"already belongs to node {node} of a cluster; start it with that node's configuration"
                 raise CommandFailed(f"{data} {why}")
+            if (table := ShardFolders(data).table).exists() and len(ShardTable(table).addresses) > 1:
+                raise CommandFailed(f"{data} has several shards; join them first: `sharelite serve {data} --shards 1`")
             name = update_identity(Files(), data, next(iter(addresses))).cluster
     _create_file(folder / KEY_FILE, new_key() + "\n", secret=True)
     for node in addresses:

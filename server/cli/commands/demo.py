@@ -22,8 +22,7 @@ from ...platforms import system
 from ..demo_projects import DEMO_DATA, folder_project, load_projects, packaged_projects
 from ..http_server import HttpServer, uvicorn_config
 from ..remote_server import RemoteServer
-from ..server_setup import PORT, bind_socket
-from .serve import data_directory_errors
+from ..server_setup import PORT, bind_socket, data_directory_errors
 
 
 @click.command()

@@ -27,6 +27,7 @@ from ...common.model import GrantedRole
 from ...schema.contract import Contract
 from ...service.load_access import LoadAccess, ViewAs
 from ...service.project_access import ProjectAccess
+from ...shards.moves.shard_identity import WrongDirectory
 from ...storage.assets.asset_store import AssetStore
 from ...storage.checksums import PAGE_SIZE
 from ...storage.files import Files
@@ -73,7 +74,7 @@ class _PublishedAssets:
 @click.option(
     "--data",
     type=click.Path(path_type=Path, exists=True, file_okay=False),
-    help="Read from this data directory instead of a server. No server may use it.",
+    help="Read from this data directory instead of a server. No server may use it, and it must have no shards.",
 )
 @click.option(
     "--assets",
@@ -140,7 +141,11 @@ def publish(
                     _role_from_server(server, found, folder, granted, published)
     else:
         store = open_asset_store(data, assets)
-        published = asyncio.run(_from_data(data, project, folder, granted, store, allow_scripts))
+        try:
+            published = asyncio.run(_from_data(data, project, folder, granted, store, allow_scripts))
+        except WrongDirectory:
+            why = "belongs to a server with shards; start the server, and give its --url instead of --data"
+            raise CommandFailed(f"{data} {why}") from None
     if viewer:
         files = Files()
         files.make_folder(folder / "client")

@@ -6,10 +6,11 @@ import asyncio
 import logging
 import socket
 import sys
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Coroutine
+from functools import partial
 from ipaddress import IPv4Network, IPv6Network, ip_network
 from pathlib import Path
+from typing import Any
 
 import click
 from rich.console import Console
@@ -19,7 +20,6 @@ from ...app import InCluster, InShard, ShardTable, Sharelite, create_app
 from ...cluster.cluster_config import ClusterConfig, is_loopback, read_cluster_config
 from ...cluster.raft_port import Member, RaftPort
 from ...common import logs
-from ...common.errors import DiskError
 from ...config import BackupPolicy, Limits, WebhookPolicy
 from ...platforms import system
 from ...storage.node_identity import NodeIdentity
@@ -27,9 +27,20 @@ from ...storage.object_store import parse_address
 from ..command_failed import CommandFailed
 from ..http_server import HttpServer, uvicorn_config
 from ..limit_options import list_limits, parse_limits
-from ..server_setup import DEFAULT_PORT, LEVELS, PORT, bind_socket, start_listening, start_service, tune
+from ..server_setup import (
+    DEFAULT_PORT,
+    LEVELS,
+    PORT,
+    bind_socket,
+    data_directory_errors,
+    start_listening,
+    start_service,
+    tune,
+)
 
 logger = logging.getLogger(__name__)
+#: Serves on a bound socket, and calls the function when it is ready.
+Server = Callable[[socket.socket, Callable[[], None]], Coroutine[Any, Any, None]]
 
 
 @click.command()
@@ -78,6 +89,15 @@ logger = logging.getLogger(__name__)
     envvar="SHARELITE_CLUSTER",
     show_envvar=True,
     help="Run as a cluster node with this configuration (see `sharelite cluster --help`).",
+)
+@click.option(
+    "--shards",
+    "shard_count",
+    type=click.IntRange(1, 256),
+    metavar="N",
+    envvar="SHARELITE_SHARDS",
+    show_envvar=True,
+    help="Use N cores: spread the workspaces over N processes behind this port. You can change N at any start.",
 )
 @click.option(
     "--shard-table",
@@ -164,6 +184,7 @@ def serve(
     personal_workspaces: bool,
     webhook_networks: tuple[IPv4Network | IPv6Network, ...],
     config: Path | None,
+    shard_count: int | None,
     shard_table: Path | None,
     shard_number: int | None,
     assets: str | None,
@@ -183,6 +204,7 @@ def serve(
     Examples:
       sharelite serve data
       sharelite serve data --port 0 --contracts contracts
+      sharelite serve data --shards 4
       sharelite serve data --cluster nodes/a.toml
       sharelite serve data --backup 's3://backups/sharelite?region=eu-central-1'
       sharelite serve data --host 0.0.0.0 --keys keys.json --origin https://app.example
@@ -191,28 +213,37 @@ def serve(
         raise CommandFailed(
             f"--host {host} accepts remote connections, which requires --keys; see `sharelite token --help`"
         )
+    if shard_count is not None and (config, shard_table, shard_number) != (None, None, None):
+        raise CommandFailed(
+            "--shards runs all shards on this machine, so it excludes --cluster, --shard and --shard-table; "
+            "for several machines, see `sharelite shards --help`"
+        )
     logs.set_up(form or ("rich" if sys.stderr.isatty() else "json"), log_level)
     for address in filter(None, (assets, backup)):
         parse_address(address)  # report an invalid address immediately
     cluster = None if config is None else InCluster(read_cluster_config(config), raft_port)
     if port is None:
         port = DEFAULT_PORT if cluster is None else cluster.config.me.port or DEFAULT_PORT
-    app = create_app(
-        data,
-        contracts=contracts,
-        keys=keys,
-        origins=origins,
-        hosts=names or None,
-        personal_workspaces=personal_workspaces,
-        limits=limits,
-        cluster=cluster,
-        shard=_shard(shard_table, shard_number),
-        assets=assets,
-        backup=backup,
-        backup_policy=BackupPolicy(days=backup_days, idle_days=backup_idle_days),
-        webhooks=WebhookPolicy(networks=tuple(map(str, webhook_networks))),
-    )
-    run(app, host, port, "" if keys else "Authentication is disabled: every client has owner access.")
+    options: dict[str, Any] = {
+        "contracts": contracts,
+        "keys": keys,
+        "origins": origins,
+        "hosts": names or None,
+        "personal_workspaces": personal_workspaces,
+        "limits": limits,
+        "assets": assets,
+        "backup": backup,
+        "backup_policy": BackupPolicy(days=backup_days, idle_days=backup_idle_days),
+        "webhooks": WebhookPolicy(networks=tuple(map(str, webhook_networks))),
+    }
+    note = "" if keys else "Authentication is disabled: every client has owner access."
+    if shard_count is None:
+        app = create_app(data, cluster=cluster, shard=_shard(shard_table, shard_number), **options)
+        _run(partial(_serve, app), data, host, port, note)
+    else:
+        from ..supervisor.shard_supervisor import ShardSupervisor  # with the router, which other servers do not need
+
+        _run(ShardSupervisor(data, shard_count, options, log_level).run, data, host, port, note)
 
 
 def _shard(path: Path | None, number: int | None) -> InShard | None:
@@ -237,21 +268,21 @@ def raft_port(config: ClusterConfig, node: NodeIdentity, data: Path, joins: bool
     return RaftClient(Setup(data / "raft", config.cluster, me, founders, config.key))
 
 
-def run(app: Sharelite, host: str, port: int, note: str = "") -> None:
+def _run(server: Server, data: Path, host: str, port: int, note: str) -> None:
     """Serve until SIGINT or SIGTERM. Startup errors are raised with a one-line message."""
     listener = bind_socket(host, port)
     address = f"http://{'[' + host + ']' if ':' in host else host}:{listener.getsockname()[1]}"
 
     def ready() -> None:
         out = Console(stderr=True, highlight=False, soft_wrap=True)
-        out.print(f"Sharelite serves [bold]{escape(str(app.settings.data))}[/] at [bold]{address}[/]")
+        out.print(f"Sharelite serves [bold]{escape(str(data))}[/] at [bold]{address}[/]")
         if note:
             out.print(note, style="dim")
         logger.info("ready", extra={"address": address})
 
     tune()
-    with data_directory_errors(app.settings.data), asyncio.Runner(loop_factory=system.new_event_loop) as runner:
-        runner.run(_serve(app, listener, ready))
+    with data_directory_errors(data), asyncio.Runner(loop_factory=system.new_event_loop) as runner:
+        runner.run(server(listener, ready))
 
 
 async def _serve(app: Sharelite, listener: socket.socket, ready: Callable[[], None]) -> None:
@@ -278,16 +309,3 @@ async def _serve(app: Sharelite, listener: socket.socket, ready: Callable[[], No
         raise CommandFailed(f"this cluster node has stopped: {why[0]}") from problem
     if why:
         raise CommandFailed(f"this cluster node has stopped: {why[0]}")
-
-
-@contextmanager
-def data_directory_errors(data: Path) -> Iterator[None]:
-    """Report operating system errors as errors of the data directory."""
-    try:
-        yield
-    except DiskError as problem:
-        raise CommandFailed(f"{data}: {problem.why}; fix this, then start the server again") from problem
-    except OSError as problem:
-        raise CommandFailed(f"{problem.filename or data}: {problem.strerror or problem}") from problem
-    except KeyboardInterrupt:
-        pass

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 
 import click
@@ -15,6 +16,7 @@ from ...storage.directory_lock import DirectoryLock
 from ...storage.node_identity import in_cluster
 from ..asset_folder import open_asset_store
 from ..progress import progress_callback
+from ..supervisor.shard_folders import ShardFolders
 
 REPAIR_HINT = "Repair chunks with `sharelite publish`; restore logs and databases with `sharelite restore`."
 ASSET_HINT = "Repair an asset by adding the same files again with `sharelite assets add`, then verify again."
@@ -36,7 +38,7 @@ CLUSTER_HINT = (
     help="The folder or bucket of the assets, as for `sharelite serve`.",
 )
 def verify(data: Path, replay: bool, assets: str | None) -> None:
-    """Check the integrity of the data directory DATA. Stop its server first.
+    """Check the integrity of the data directory DATA, with all shards in it. Stop its server first.
 
     Recomputes the digest of every log entry and the hash of every snapshot chunk, and checks each database with
     SQLite's integrity check, its row digest and its log. If something is damaged, the command lists it with the
@@ -53,12 +55,22 @@ def verify(data: Path, replay: bool, assets: str | None) -> None:
     """
     out = Console(stderr=True, highlight=False, soft_wrap=True)
     store = open_asset_store(data, assets)
-    with DirectoryLock(data), progress_callback() as progress:
-        verifier = Verifier(data, progress)
-        in_data = verifier.run(replay)
-        for finding in in_data:  # now, because the store may be unreachable
-            click.echo(line(finding))
-        asset_verifier = AssetVerifier(store, verifier.projects, progress)
+    folders = ShardFolders(data)
+    shards = [folders.of(number) for number in folders.existing()]
+    in_data: list[Finding] = []
+    projects: dict[str, str] = {}
+    unreferenced = 0
+    with ExitStack() as locks, progress_callback() as progress:
+        for shard in shards:
+            locks.enter_context(DirectoryLock(shard))
+        for shard in shards:
+            verifier = Verifier(shard, progress)
+            for finding in verifier.run(replay):  # now, because the store may be unreachable
+                click.echo(f"{shard}: " * (len(shards) > 1) + line(finding))
+                in_data.append(finding)
+            projects |= verifier.projects
+            unreferenced += verifier.unreferenced
+        asset_verifier = AssetVerifier(store, projects, progress)
         in_assets = asset_verifier.run()
     for finding in in_assets:
         click.echo(line(finding))
@@ -69,9 +81,7 @@ def verify(data: Path, replay: bool, assets: str | None) -> None:
         places = "one place" if len(findings) == 1 else f"{len(findings)} places"
         out.print(f"[bold red]{escape(str(data))} is damaged[/] in {places}. {hints}")
         sys.exit(1)
-    garbage = (
-        f" {verifier.unreferenced} unreferenced chunks will be garbage-collected." if verifier.unreferenced else ""
-    )
+    garbage = f" {unreferenced} unreferenced chunks will be garbage-collected." if unreferenced else ""
     out.print(f"[bold]{escape(str(data))}[/]: OK.{garbage}")
     if assets is None and not (data / "assets").exists():
         out.print("No assets were found. If the server stores them elsewhere, verify them with --assets.")

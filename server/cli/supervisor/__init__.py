@@ -1,0 +1,1 @@
+"""`sharelite serve --shards N`: several shards and their router on one machine."""
