@@ -49,6 +49,18 @@ it('useProjects appends pages, and keeps them if one fails', async () => {
   expect([shown(), list.hasMore, list.error]).toEqual([['a', 'b', 'c'], false, undefined]);
 });
 
+it('useProjects says that a page has lacked a shard, until it is loaded again', async () => {
+  const missing = { shards: [1], slots: '80-ff', message: 'shard 1 is unavailable' };
+  await show('');
+  await step(() => requests.get('')!(Response.json({ projects: [{ id: 'a' }], next: 'n', missing })));
+  await step(list.loadMore);
+  await answer('?after=n', ['c']);
+  expect([shown(), list.missing]).toEqual([['a', 'c'], missing]);
+  await step(list.reload);
+  await answer('', ['a', 'b', 'c']);
+  expect(list.missing).toBeUndefined();
+});
+
 it('useProjects ignores answers and reloads of an earlier search (G9)', async () => {
   await show('old');
   const { reload } = list;
