@@ -33,6 +33,7 @@ from ..service.permissions import ProjectAction
 from ..service.project_access import ProjectAccess
 from ..service.services import Services
 from ..service.sharing_access import SharingAccess
+from ..service.spanning.list_parts import repeat_after_move
 from ..service.spanning.project_copies import ForkOrigin
 from ..service.spanning.project_lists import find_listed
 from ..service.sql_access import SqlAccess
@@ -150,10 +151,15 @@ class EmbeddedApi:
     ) -> ProjectDetailsPage:
         """One page of the projects in a workspace, or in all. `search`: a part of the title, in any case."""
         page = PageRequest(_checked("limit", limit, PageSize), after, search, _checked("sort", sort, ProjectOrder))
-        listing = await (self._catalog() if workspace is None else self._workspace(workspace)).projects(page)
+        place = self._catalog() if workspace is None else self._workspace(workspace)
         ask = partial(FetchProjectDetails, self._caller())
-        projects, missing = await listing.describe(self.services, ProjectDetails, _details, ask)
-        return ProjectDetailsPage(projects, listing.next, missing)
+
+        async def read() -> ProjectDetailsPage:
+            listing = await place.projects(page)
+            projects, missing = await listing.describe(self.services, ProjectDetails, _details, ask)
+            return ProjectDetailsPage(projects, listing.next, missing)
+
+        return await (repeat_after_move(read) if workspace is None else read())
 
     @on_shard
     async def find_project(self, project: str) -> ProjectDetails | None:

@@ -101,13 +101,16 @@ class RemoteError(ShareliteError):
     def __init__(
         self, code: str, message: str, retry_after: float | None = None, original: PortableError | None = None
     ) -> None:
-        self.original = original
+        self._original = original
         self.code = code
         self.message = message
         self.retry_after = retry_after
 
     def __str__(self) -> str:
         return self.message
+
+    def as_original(self) -> ShareliteError:
+        return self if self._original is None else self._original.error()
 
 
 class LinkConnection:

@@ -32,8 +32,9 @@ from .slot_coverage import Missing, ShardProblem, SlotCoverage, find_missing
 logger = logging.getLogger(__name__)
 #: How often a shard asks shard 0 for new versions.
 POLL_SECONDS = 3.0
-#: How long the start of a shard, and the numbering of a version, wait for a shard that they can do without.
-OPTIONAL_SECONDS = 2.0
+#: How long the start of a shard waits for shard 0, and how long shard 0 waits for the others before it uses a number.
+START_SECONDS = 2.0
+RECOVER_SECONDS = 10.0
 
 
 class FetchContracts(ShardMessage[list[str]], frozen=True):
@@ -111,7 +112,7 @@ class ShardContracts:
         self._polling = asyncio.create_task(self._poll(has_tried))
         if self._catalog.slots.records:
             with suppress(TimeoutError):
-                await asyncio.wait_for(has_tried.wait(), OPTIONAL_SECONDS)
+                await asyncio.wait_for(has_tried.wait(), START_SECONDS)
 
     async def close(self) -> None:
         if self._polling is not None:
@@ -230,7 +231,7 @@ async def _recover_versions(
 
     async def recover(shard: int) -> None:
         with suppress(TimeoutError, ShardUnavailable, Conflict):
-            await _copy_versions(catalog, shard, lambda ask: asyncio.wait_for(request(shard, ask), OPTIONAL_SECONDS))
+            await _copy_versions(catalog, shard, lambda ask: asyncio.wait_for(request(shard, ask), RECOVER_SECONDS))
 
     await asyncio.gather(*map(recover, others))
 

@@ -118,8 +118,7 @@ class ShardLinks:
             except ShardUnavailable as problem:  # it may have been drained and removed
                 failure = problem
             except RemoteError as problem:
-                error = problem if problem.original is None else problem.original.error()
-                if not isinstance(error, WrongShard):
+                if not isinstance(error := problem.as_original(), WrongShard):
                     raise error from None
             owner = await self.slot_map.find_again(slot)
         raise failure

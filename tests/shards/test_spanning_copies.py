@@ -42,7 +42,7 @@ def test_a_copy_on_another_shard_has_the_chosen_version_and_is_independent(  # K
     source.write(origin, "then")
     source.do("POST", f"projects/{origin}/versions", {"name": "named"})
     source.write(origin, "now")
-    rows(source, origin, "INSERT INTO note VALUES ('large', hex(randomblob(1500000)))")
+    rows(source, origin, "INSERT INTO note VALUES ('large', hex(randomblob(1100000)))")
     workspace = shards.workspace(1)
     request = {"from": {"project": origin}, "id": ["a" * 32, 1]}
     current = target.create(workspace, **request)

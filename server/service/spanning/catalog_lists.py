@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import ClassVar
 
 from ...access.auth import Identity
-from ...common.slots import slot_of_id, slot_of_workspace
+from ...common.slots import slot_of_id
 from ...shards.shard_client import ShardMessage
 from ...shards.slot_coverage import Missing
 from ...transfer.import_service import Import
@@ -34,13 +34,8 @@ async def answer_workspaces(services: Services, message: ListWorkspaces) -> List
 
 
 async def _read_workspaces(services: Services, message: ListWorkspaces) -> tuple[list[str], bool]:
-    catalog = services.catalog
-    names: list[str] = []
-    after = message.after
-    while len(names) < message.limit and (records := catalog.workspaces.page(after, message.limit)):
-        names += [record.name for record in records if catalog.slots.owns(slot_of_workspace(record.name))]
-        after = records[-1].name
-    return names, len(names) >= message.limit
+    names = [record.name for record in services.catalog.workspaces.page(message.after, message.limit)]
+    return names, len(names) == message.limit
 
 
 async def list_imports(services: Services, message: ListImports) -> tuple[list[Import], Missing | None]:

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Generic, TypeVar
 
 from msgspec import Struct
 
 from ...access.auth import Identity
+from ...cluster.node_links import RemoteError
 from ...cluster.node_messages import AnswerT
-from ...common.errors import ShareliteError
+from ...common.errors import ShareliteError, Unavailable, WrongShard
 from ...common.slots import SLOTS
 from ...shards.shard_client import ShardMessage
 from ...shards.slot_coverage import Missing, ShardProblem, SlotCoverage, find_missing
@@ -18,6 +20,7 @@ from ..services import Services
 from .remote_callers import acting_for
 
 T = TypeVar("T")
+ATTEMPTS = 3
 #: Reads the first items of this shard's slots, and whether there are more.
 ReadItems = Callable[[], Awaitable[tuple[list[T], bool]]]
 
@@ -71,13 +74,15 @@ def _covers_all_slots(parts: dict[int, ListPart[T]]) -> bool:
 async def ask_for_list(
     services: Services, shard: int, message: ShardMessage[AnswerT], seconds: float | None, problems: list[ShardProblem]
 ) -> AnswerT | None:
-    """The answer of a shard. Without one in time, adds to `problems` and returns None."""
+    """The answer of a shard. Without one in time, adds to `problems` and returns None. Raises WrongShard."""
     try:
         async with asyncio.timeout(seconds):
             return await services.shards.request(shard, message)
     except TimeoutError:
         problems.append(ShardProblem(shard))
     except ShareliteError as problem:
+        if isinstance(problem, RemoteError) and isinstance(original := problem.as_original(), WrongShard):
+            raise original from None
         problems.append(ShardProblem.of(shard, problem))
     return None
 
@@ -91,5 +96,14 @@ async def answer_with_part(services: Services, identity: Identity, read: ReadIte
 async def _read_part(services: Services, read: ReadItems[T]) -> ListPart[T]:
     slots = services.catalog.slots
     before = slots.records
-    items, has_more = await read()
+    items, has_more = await repeat_after_move(read)
     return ListPart(items, has_more, SlotCoverage.between(before, slots.records))
+
+
+async def repeat_after_move(read: Callable[[], Awaitable[T]]) -> T:
+    """Read a list again if one of its slots has left meanwhile. Raises Unavailable instead of WrongShard, because the
+    request itself has no slot."""
+    for _ in range(ATTEMPTS):
+        with suppress(WrongShard):
+            return await read()
+    raise Unavailable("many workspaces are moving to other shards")

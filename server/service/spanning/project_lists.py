@@ -15,8 +15,7 @@ from msgspec.structs import replace
 
 from ...access.auth import Identity
 from ...catalog.project_index import PageKey, PageRequest, ProjectSelection, encode_cursor, page_key
-from ...common.errors import NotFound
-from ...common.slots import SLOTS, slot_of_id
+from ...common.slots import slot_of_id
 from ...shards.shard_client import ShardMessage
 from ...shards.slot_coverage import Missing, ShardProblem, find_missing, join_missing
 from ..permissions import role_name_in
@@ -58,7 +57,8 @@ class ProjectListing(NamedTuple):
         message_for: Callable[[list[str]], ShardMessage[list[bytes]]],
     ) -> tuple[list[T], Missing | None]:
         """The descriptions of the projects in order. `message_for` gets the ids on one other shard, whose handler uses
-        `find_listed`. It answers in JSON, because metadata can have numbers that MessagePack lacks."""
+        `find_listed`. It answers in JSON, because metadata can have numbers that MessagePack lacks.
+        Raises WrongShard."""
         here = [each for each in self.projects if isinstance(each, ProjectAccess)]
         if len(here) == len(self.projects):
             return await describe_here(here), self.missing
@@ -114,28 +114,24 @@ async def _read_keys(
 
 async def find_listed(services: Services, identity: Identity, ids: list[str]) -> list[ProjectAccess]:
     """Those of the projects that are still in the caller's lists. Raises WrongShard."""
-    projects = []
-    for id in ids:
-        services.catalog.slots.require(slot_of_id(id))
-        try:
-            projects.append(ProjectAccess(services, identity, services.catalog.projects.get(id)))
-        except NotFound:  # deleted since the first step
-            continue
-    return await _usable(projects)
+    catalog = services.catalog
+    records = [record for id in ids if (record := catalog.projects.get_any(id)) is not None and record.state == "ready"]
+    usable = await _usable([ProjectAccess(services, identity, record) for record in records])
+    for id in ids:  # a project that has just left would count as unusable
+        catalog.slots.require(slot_of_id(id))
+    return usable
 
 
 async def _list_here(
     services: Services, identity: Identity, workspace: str | None, page: PageRequest
 ) -> tuple[list[ProjectAccess], bool]:
     """This shard's projects for which `ProjectAccess.is_listed` holds, and whether more follow the last one."""
-    slots = services.catalog.slots
     selection = ProjectSelection(
         everything=identity.admin,
         workspaces=[name for name in identity.workspaces if role_name_in(identity, name) != "member"],
         ids=list(identity.projects),
         member=identity.user,
         within=workspace,
-        slots=[slot for slot in SLOTS if slots.owns(slot)] if workspace is None and slots.records else None,
     )
     listed: list[ProjectAccess] = []
     while True:

@@ -16,7 +16,7 @@ from ....access.auth import Identity
 from ....access.roles import RoleClaim
 from ....catalog.catalog_records import ProjectSettings, encode_meta
 from ....catalog.project_index import PageRequest, ProjectOrder
-from ....common.errors import Unavailable
+from ....common.errors import Unavailable, WrongShard
 from ....common.model import ContractChange
 from ....common.names import MAX_TITLE_CHARACTERS
 from ....schema.contract_inference import empty_contract
@@ -24,6 +24,7 @@ from ....service.asset_access import AssetAccess
 from ....service.load_access import LoadAccess
 from ....service.permissions import ProjectAction, ServerAction, WorkspaceAction, can_create_projects
 from ....service.project_access import ProjectAccess
+from ....service.spanning.list_parts import repeat_after_move
 from ....service.spanning.project_copies import ForkOrigin
 from ....service.spanning.project_lists import ProjectListing, find_listed
 from ....service.spanning.remote_callers import acting_for
@@ -237,9 +238,13 @@ async def get_current_user(call: RouteCall) -> CurrentUser:
 @routes.get("/v1/projects", ServerAction.LIST)
 async def list_projects(call: RouteCall, query: ProjectQuery) -> ProjectList:
     """List your projects in all workspaces, including those that are shared with you."""
-    if query.name is not None:
-        return await _find(call, await call.catalog.find_named(query.name))
-    return await _list(call, await call.catalog.projects(query.page))
+
+    async def read() -> ProjectList:
+        if query.name is not None:
+            return await _find(call, await call.catalog.find_named(query.name))
+        return await _list(call, await call.catalog.projects(query.page))
+
+    return await repeat_after_move(read)
 
 
 @routes.get(WORKSPACE + "/projects", WorkspaceAction.LIST)
@@ -367,6 +372,8 @@ async def _info(server: Backend, root: str, project: ProjectAccess) -> ProjectIn
         return info
     try:
         summary, outdated = await project.status()
+    except WrongShard:  # it has just moved; the request may have had an effect, so it must not be repeated
+        return info
     except Exception as error:
         logger.warning("cannot read project: %r", error, extra={"project": record.id})
         return replace(info, problem=f"its files cannot be read ({type(error).__name__}); see the server's log")
