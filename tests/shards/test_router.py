@@ -5,6 +5,7 @@ from __future__ import annotations
 import http.client
 from collections.abc import Iterator
 from contextlib import closing
+from itertools import count
 from pathlib import Path
 
 import httpx
@@ -15,8 +16,10 @@ from websockets.exceptions import InvalidStatus
 from sharelite.access.auth import Identity
 from sharelite.app import InShard, ShardTable
 from sharelite.catalog.catalog_records import SlotRecord
+from sharelite.common.slots import slot_of_workspace
 from sharelite.router.trusted_proxies import TrustedProxies
 from sharelite.shards.router_trust import sign_client
+from sharelite.shards.slot_moves import ReceiveSlots
 from tests.support.free_ports import free_port
 from tests.support.in_process_cluster import in_process_cluster
 from tests.support.in_process_shards import SHARDS_KEY, InProcessShards, in_process_shards
@@ -69,6 +72,20 @@ def test_requests_and_sockets_reach_the_owner(shards: InProcessShards, router: R
         ws.receive()
     answer = shards[shard].http.post(f"/v1/projects/{project}/sql", json={"statements": ["SELECT text FROM note"]})
     assert "through the router" in answer.text
+
+
+def test_requests_and_sockets_follow_a_move(shards: InProcessShards, router: RouterThread) -> None:  # K23
+    project = shards.project(workspace_in("02"))
+    assert router.http.get(f"/v1/projects/{project}").status_code == 200
+    shards.run(1, shards.services(1).shards.request(1, ReceiveSlots(("02",), 0)))
+    wait_for(lambda: shards[1].http.get(f"/v1/projects/{project}").status_code == 200)
+    with router.open(project) as ws:
+        assert ws.welcome["type"] == "welcome"
+    assert router.http.get(f"/v1/projects/{project}").status_code == 200
+
+
+def workspace_in(slot: str) -> str:
+    return next(name for name in (f"moved-{number}" for number in count()) if slot_of_workspace(name) == slot)
 
 
 def test_a_file_can_be_read_in_ranges(router: RouterThread, projects: list[str]) -> None:

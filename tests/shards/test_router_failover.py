@@ -175,7 +175,7 @@ def test_a_server_without_the_key_gets_no_request(first: ScriptedShard, tmp_path
 
 def test_shards_without_keys_are_not_opened_to_the_network(
     first: ScriptedShard, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:  # P11
+) -> None:  # P14
     monkeypatch.setattr("sharelite.router.router_server.is_loopback", lambda host: False)  # tests stay on loopback
     with router_thread(table_of(tmp_path, first), timing=RouterTiming(check=0.1, answer=TIMEOUT)) as router:
         first.has_authentication = False
