@@ -20,7 +20,7 @@ from ...common.slots import format_slots
 from ...replication.node import Node
 from ..shard_client import ShardMessage
 from ..shard_links import ShardLinks
-from .slot_replicas import DiscardSlots, reason
+from .slot_replicas import CONNECT_SECONDS, DiscardSlots, reason
 from .slot_rows import RowSnapshot, to_operations
 
 logger = logging.getLogger(__name__)
@@ -85,7 +85,9 @@ class SlotCleanup(LogFollower):
         if not self._nearly_gone.issuperset(records):
             logger.info("move: deleting the former copy", extra={"slots": names})
         nodes = [self._node.links.me, *await self._node.other_nodes()]
-        requests = [self._node.links.request(node, DiscardSlots(records), NODE_SECONDS) for node in nodes]
+        requests = [
+            self._node.links.request(node, DiscardSlots(records), CONNECT_SECONDS, NODE_SECONDS) for node in nodes
+        ]
         answers = dict(zip(nodes, await asyncio.gather(*requests, return_exceptions=True), strict=True))
         await delete_rows(catalog, records, self._data)
         if problems := {node: answer for node, answer in answers.items() if answer is not None}:

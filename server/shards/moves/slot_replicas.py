@@ -36,6 +36,8 @@ logger = logging.getLogger(__name__)
 #: Projects that a node copies at once. They mostly wait for the disk and for the source.
 COPY_THREADS = 8
 RETRY_SECONDS = 5.0
+#: How long the leader waits for a node that is not connected, before it continues without it.
+CONNECT_SECONDS = 2.0
 
 
 class BeginArrival(NodeMessage[None], frozen=True):

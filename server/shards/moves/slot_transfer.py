@@ -16,7 +16,7 @@ from ...replication.node import Node
 from ..shard_contracts import ShardContracts
 from ..shard_links import ShardLinks
 from .move_source import FetchPage, GiveUpSlots, OpenStream, StreamPage
-from .slot_replicas import BeginArrival, CopyProjects, InstallProjects, reason
+from .slot_replicas import CONNECT_SECONDS, BeginArrival, CopyProjects, InstallProjects, reason
 from .slot_rows import to_operations
 
 logger = logging.getLogger(__name__)
@@ -128,7 +128,7 @@ class SlotTransfer:
     async def _ask_nodes(self, message: NodeMessage[AnswerT]) -> dict[str, AnswerT]:
         """Nodes that fail drop out of the attempt."""
         nodes = list(self._nodes)
-        requests = [self._node.links.request(node, message, NODE_SECONDS) for node in nodes]
+        requests = [self._node.links.request(node, message, CONNECT_SECONDS, NODE_SECONDS) for node in nodes]
         answers: dict[str, AnswerT] = {}
         for node, answer in zip(nodes, await asyncio.gather(*requests, return_exceptions=True), strict=True):
             if not isinstance(answer, BaseException):
