@@ -252,6 +252,11 @@ class WebsocketProtocol(WebSocketsSansIOProtocol):
         if not self.close_sent:
             self.scope["extensions"][TRY_SEND] = {"send": self._try_send}
 
+    async def send(self, message: Any) -> None:
+        await super().send(message)
+        # uvicorn forgets this after a refusal with a response, and would log an error for each one.
+        self.handshake_complete |= self.close_sent
+
     def _try_send(self, text: str) -> bool:
         if not self.writable.is_set() or self.conn.state is not State.OPEN or self.transport.is_closing():
             return False

@@ -27,6 +27,13 @@ def test_a_shard_never_says_that_a_project_of_another_shard_is_missing(shards: I
     assert shards[1].http.get(f"/v1/projects/{project}").status_code == 200
 
 
+def test_a_refused_websocket_logs_no_error(shards: InProcessShards, caplog: pytest.LogCaptureFixture) -> None:
+    with pytest.raises(InvalidStatus, match="421"):
+        connect(shards[0].address("f" * 32))
+    shards[0].http.get("/healthz")  # the event loop has finished with the websocket
+    assert not [record for record in caplog.records if record.levelname == "ERROR"]
+
+
 def test_a_shard_creates_no_project_in_a_workspace_of_another_shard(shards: InProcessShards) -> None:  # K22
     assert shards[0].http.post(f"/v1/workspaces/{shards.workspace(1)}/projects", json={}).status_code == 421
 
