@@ -215,6 +215,7 @@ class AssetService:
     async def unpin(self, workspace: str, pins: Collection[Pin]) -> None:
         """Remove pins, and count the bytes of their workspace again. That lists all its pins, so remove many at once.
         Hold `lock`. Leader only."""
+        self._catalog.slots.require_workspace(workspace)  # its next owner may be using them again
         store = self.store
         removed = {pin.name for pin in pins}
 

@@ -29,7 +29,10 @@ from ..sync.log.log_recovery import catch_up_with_log
 from ..sync.log.project_log import ENTRIES_AFTER, ProjectLog, published_snapshots, read_log_start
 from ..sync.stored_tables import read_tables
 
-NAMES = "SELECT id, name FROM project ORDER BY name"
+#: The projects of a slot that is moving need not have files here.
+NAMES = """
+SELECT id, name FROM project WHERE substr(id, 1, 2) NOT IN (SELECT id FROM slot WHERE state!='owned') ORDER BY name
+"""
 #: Chunks that are hashed at the same time.
 CONCURRENCY = 4
 

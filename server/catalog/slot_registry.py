@@ -56,6 +56,7 @@ class SlotRegistry:
     the catalog cannot be read. Event loop's thread, except for `get`, `owns` and `require`."""
 
     def __init__(self, rows: CatalogRows, commit: Callable[[Mutation], Awaitable[None]], is_shard: bool) -> None:
+        self._rows = rows
         self._commit = commit
         self.is_shard = is_shard
         self._table = CachedTable(rows, "slot", ("id",), SlotRecord)
@@ -71,7 +72,9 @@ class SlotRegistry:
     def records(self) -> Mapping[str, SlotRecord]:
         """The slots that are here, or have been."""
         if self._records is None:
-            self._records = {slot: record for slot in SLOTS if (record := self.get(slot)) is not None}
+            slots = {row["id"] for row in self._rows.select("SELECT id FROM slot")}
+            slots.update(change.key[0] for change in self._rows.unapplied if change.table == "slot")
+            self._records = {slot: record for slot in sorted(slots) if (record := self.get(slot)) is not None}
         return self._records
 
     def get(self, slot: str) -> SlotRecord | None:

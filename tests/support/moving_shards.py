@@ -50,7 +50,7 @@ class MovingShards:
         (folder / "shards.key").write_text(SHARDS_KEY.hex())
         self.table.write_text(table_to_toml({n: list(urls.values()) for n, urls in self.urls.items()}, "shards.key"))
         self._names = count()
-        self._used_slots: set[str] = set()
+        self._used_slots = {slot_of_workspace("default")}
         self._http = httpx.Client(timeout=TIMEOUT)
 
     def data(self, number: int, node: str = ALONE) -> Path:
@@ -199,6 +199,13 @@ def moving_shards(
             shards.start(number)
         shards.ask(0, ClaimAllSlots())
         yield shards
+
+
+#: The log lines of a move, in order.
+STEPS = (
+    "copying", "copied ahead", "asking the source to give up", "slots given up", "fetching the rest",
+    "projects installed", "slots taken", "releasing the source", "deleting the former copy",
+)  # fmt: skip
 
 
 class MoveStep(logging.Handler):

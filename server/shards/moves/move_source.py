@@ -32,6 +32,8 @@ from .slot_rows import RowChange, RowSnapshot, changes_in
 
 logger = logging.getLogger(__name__)
 PAGE_PROJECTS = 32
+#: A stream ends when its target has not used it for this long: the move is finished, or was cancelled.
+IDLE_SECONDS = 3600.0
 
 
 class OpenStream(ShardMessage[list[SlotRecord]], frozen=True):
@@ -95,6 +97,7 @@ class SlotStream:
         self.changed: dict[str, None] = {}
         self.sent: set[str] = set()
         self.last: tuple[int, StreamPage | None] = (0, None)
+        self.expiry: asyncio.TimerHandle | None = None
 
     def note(self, projects: Collection[str]) -> None:
         self.changed.update({id: None for id in projects if slot_of_id(id) in self.generations})
@@ -132,9 +135,14 @@ class MoveSource:
         shards.handle(GiveUpSlots, self._handle_give_up)
 
     def close(self) -> None:
-        for stream in self._streams.values():
+        for target in list(self._streams):
+            self._end(target)
+
+    def _end(self, target: int) -> None:
+        if (stream := self._streams.pop(target, None)) is not None:
             stream.close_rows()
-        self._streams.clear()
+            if stream.expiry is not None:
+                stream.expiry.cancel()
 
     def _on_change(self, project: str) -> None:
         for stream in self._streams.values():
@@ -144,6 +152,9 @@ class MoveSource:
         stream = self._streams.get(target)
         if stream is None or stream.token != token:
             raise Unavailable("the source has restarted, or has another leader")
+        if stream.expiry is not None:
+            stream.expiry.cancel()
+        stream.expiry = asyncio.get_running_loop().call_later(IDLE_SECONDS, self._end, target)
         return stream
 
     async def _handle_open(self, message: OpenStream) -> list[SlotRecord]:
@@ -154,14 +165,16 @@ class MoveSource:
         stream = SlotStream(message)
         if lost := self._lost(stream):
             return lost
-        if (former := self._streams.get(stream.target)) is not None:
-            former.close_rows()
+        self._end(stream.target)
         self._streams[stream.target] = stream  # first, so that it gets every change after the snapshot
         async with stream.lock:
             stream.rows = await RowSnapshot.take(catalog, stream.generations, self._data, "s")
             stream.version = stream.rows.version
-            if self._streams.get(stream.target) is not stream:
+            try:
+                self._stream(stream.target, stream.token)
+            except Unavailable:  # it has ended meanwhile
                 stream.close_rows()
+                raise
         return []
 
     def _lost(self, stream: SlotStream) -> list[SlotRecord]:

@@ -267,7 +267,8 @@ class MoveTarget(LogFollower):
                     if all(record is None or record.state == "left" for record in records.values()):
                         return records
                     await asyncio.sleep(POLL_SECONDS)
-        details = f" ({self._cleanup.problem})" if self._cleanup.problem else ""
+        problems = self._cleanup.problems
+        details = next((f" ({problems[record.id]})" for record in theirs if record.id in problems), "")
         raise Unavailable(f"shard {self._shards.me} has not finished an earlier move of these slots{details}")
 
     async def _handle_cancel(self, message: CancelMoves) -> None:

@@ -75,7 +75,7 @@ class ProjectCopy:
             is_new = log.position.seq == 0
             self._copy_log(log, databases.log_path)
             if is_paused and log.position.seq != state.seq:
-                raise Damaged(str(databases.log_path), "has grown after the slot was given up")
+                raise OtherLog(databases.log_path)
             snapshots = self._copy_snapshots()
             self._copy_markers(has_remains=not is_new or log.dropped_version > log.start_version)
             if state.has_rows and snapshots and not databases.data_path.exists():

@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from ...catalog.catalog import Catalog
 from ...catalog.catalog_records import SlotRecord
 from ...catalog.log_follower import LogFollower, Schedule
-from ...cluster.node_links import Unreachable
 from ...common.errors import Unavailable
 from ...common.slots import format_slots
 from ...replication.node import Node
@@ -31,7 +30,7 @@ NODE_SECONDS = 3600.0
 
 class ReleaseSlots(ShardMessage[bool], frozen=True):
     """To the former owner of slots that `target` owns with these records: its copy is no longer needed. The answer is
-    whether it is gone, apart from nodes that are down."""
+    whether it is gone, apart from followers that cannot delete it now."""
 
     needs_leader: ClassVar[bool] = True
     target: int
@@ -48,9 +47,10 @@ class SlotCleanup(LogFollower):
         super().__init__("deleting them", node.catalog, Schedule(max_backoff_seconds=5.0), [])
         self._node = node
         self._data = data
-        #: Slots of which only nodes that are down have anything.
+        #: Slots of which only some followers have anything.
         self._nearly_gone: set[SlotRecord] = set()
-        self.problem: str | None = None
+        #: Why the last attempt to delete a slot has failed.
+        self.problems: dict[str, str] = {}
         shards.handle(ReleaseSlots, self._handle_release)
 
     def resume(self) -> Iterable[str]:
@@ -73,7 +73,10 @@ class SlotCleanup(LogFollower):
         if kept := [record for record in leaving if slots.get(record.id) == record]:
             await self.discard(kept, kept)
         final = [replace(record, is_final=True) for record in leaving]
-        return all(slots.get(record.id) != record or record in self._nearly_gone for record in final)
+        left = [record.id for record in final if slots.get(record.id) == record and record not in self._nearly_gone]
+        for slot in self.problems.keys() & left:
+            raise Unavailable(f"the source cannot delete its copy ({self.problems[slot]})")
+        return not left
 
     async def run(self, subject: str, /) -> None:
         catalog = self._catalog
@@ -91,13 +94,15 @@ class SlotCleanup(LogFollower):
         answers = dict(zip(nodes, await asyncio.gather(*requests, return_exceptions=True), strict=True))
         await delete_rows(catalog, records, self._data)
         if problems := {node: answer for node, answer in answers.items() if answer is not None}:
-            if all(isinstance(problem, Unreachable) for problem in problems.values()):
+            if nodes[0] not in problems:
                 self._nearly_gone.update(records)
-            self.problem = "; ".join(f"node {node}: {reason(problem)}" for node, problem in problems.items())
-            raise Unavailable(self.problem)
+            why = "; ".join(f"{f'node {node}: ' * bool(node)}{reason(problem)}" for node, problem in problems.items())
+            self.problems |= {record.id: why for record in records}
+            raise Unavailable(why)
         await catalog.slots.change(records, [replace(record, state="left", is_final=False) for record in records])
         self._nearly_gone.difference_update(records)
-        self.problem = None
+        for record in records:
+            self.problems.pop(record.id, None)
         logger.info("move: former copy deleted", extra={"slots": names})
 
 

@@ -14,6 +14,7 @@ from concurrent.futures import CancelledError, Future, ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 import apsw
 
@@ -80,7 +81,7 @@ class Arrival:
         self.generations = {record.id: record.generation for record in message.records}
         self.copied: dict[str, ProjectState] = {}
         self.is_ended = False
-        self.requests: set[Future[object]] = set()
+        self.requests: set[Future[Any]] = set()
 
     def end(self) -> None:
         self.is_ended = True
@@ -105,6 +106,7 @@ class SlotReplicas:
         self._locks: dict[int, asyncio.Lock] = {}
         #: Owned slots that this node may have missed the arrival of.
         self._unchecked = set(self._catalog.slots.records)
+        self._is_closed = False
         self._has_unchecked = asyncio.Event()
         self._has_unchecked.set()
         self._checking = asyncio.create_task(self._check_arrived())
@@ -118,7 +120,11 @@ class SlotReplicas:
         self._checking.cancel()
         for arrival in self._arrivals.values():
             arrival.end()
+        self._is_closed = True
         await asyncio.wait([self._checking])
+        for lock in list(self._locks.values()):
+            async with lock:
+                pass
         await asyncio.to_thread(self._threads.shutdown)
 
     def _lock(self, source: int | None) -> asyncio.Lock:
@@ -150,7 +156,7 @@ class SlotReplicas:
     def _is_wanted(self, arrival: Arrival) -> bool:
         """Any thread."""
         records = {slot: self._catalog.slots.get(slot) for slot in arrival.generations}
-        return not arrival.is_ended and all(
+        return not (arrival.is_ended or self._is_closed) and all(
             record is not None and (record.state, record.generation) == ("arriving", arrival.generations[slot])
             for slot, record in records.items()
         )
@@ -161,11 +167,13 @@ class SlotReplicas:
             for project in message.gone:
                 arrival.copied.pop(project, None)
             states = [state for state in message.states if state != arrival.copied.get(state.id)]
-
-            async def copy_all() -> list[str | None]:
-                return await asyncio.gather(*[self._copy(arrival, state, message.is_paused) for state in states])
-
-            problems = await to_completion(copy_all())
+            copies = asyncio.gather(*[self._copy(arrival, state, message.is_paused) for state in states])
+            try:
+                problems = await asyncio.shield(copies)
+            except asyncio.CancelledError:  # the server stops, or no longer leads
+                arrival.end()
+                await to_completion(asyncio.wait([copies]))
+                raise
         return {state.id: problem for state, problem in zip(states, problems, strict=True) if problem is not None}
 
     async def _copy(self, arrival: Arrival, state: ProjectState, is_paused: bool) -> str | None:
@@ -200,13 +208,13 @@ class SlotReplicas:
     def _ask_source(self, arrival: Arrival, message: ShardMessage[AnswerT]) -> AnswerT:
         """Blocks."""
         request = asyncio.run_coroutine_threadsafe(self._request(arrival, message), self._loop)
-        arrival.requests.add(request)  # type: ignore[arg-type]
+        arrival.requests.add(request)
         try:
             return request.result()
         except CancelledError:
             raise Unavailable("the copy was stopped") from None
         finally:
-            arrival.requests.discard(request)  # type: ignore[arg-type]
+            arrival.requests.discard(request)
 
     async def _request(self, arrival: Arrival, message: ShardMessage[AnswerT]) -> AnswerT:
         if not self._is_wanted(arrival):
@@ -274,7 +282,7 @@ class SlotReplicas:
             async with self._lock(source):  # a cancelled copy may still be writing
                 if any(catalog.slots.get(record.id) != record for record in records):
                     raise Conflict("the slots have changed meanwhile")
-                await to_completion(self._discard({record.id for record in records}))
+                await self._discard({record.id for record in records})
 
     async def _discard(self, slots: Collection[str]) -> None:
         catalog = self._catalog

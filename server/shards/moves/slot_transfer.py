@@ -25,6 +25,7 @@ SHORT_ROUND_SECONDS = 0.25
 MAX_ROUNDS = 10
 #: A project can fail because it is being deleted, restored or cut. The next try then gets its new state.
 PROJECT_TRIES = 4
+NODE_TRIES = 2
 RETRY_SECONDS = 0.2
 #: A large project takes long. A node that has died is noticed within seconds anyway.
 NODE_SECONDS = 24 * 3600.0
@@ -105,11 +106,11 @@ class SlotTransfer:
         if page.states or page.gone:
             answers = await self._ask_nodes(CopyProjects(self._source, self._token, page.states, page.gone, is_paused))
             for node, problems in answers.items():
-                if node != self._node.links.me and any(self._failures[id] >= PROJECT_TRIES - 2 for id in problems):
-                    if not answers[self._node.links.me]:  # the fault is that node's, for example a full disk
-                        self._drop_node(node, next(iter(problems.values())))
-                        continue
-                failed |= problems
+                # If the leader has no such problem, the fault is that node's, for example a full disk.
+                if not answers[self._node.links.me] and any(self._failures[id] >= NODE_TRIES for id in problems):
+                    self._drop_node(node, next(iter(problems.values())))
+                else:
+                    failed |= problems
         for state in page.states:
             if state.id not in failed:
                 self.copied[state.id] = state.size
