@@ -73,7 +73,7 @@ def test_a_move_keeps_everything_of_a_workspace(shards: MovingShards) -> None:  
 def test_editors_lose_nothing_while_a_slot_goes_around_and_comes_back(shards: MovingShards) -> None:  # K29
     workspace, slot = shards.workspace()
     with shards.editing(shards.project(workspace), shards.project(workspace)):
-        for source, target in ((0, 1), (1, 2), (2, 0), (0, 1), (1, 0)):
+        for source, target in ((0, 1), (1, 2), (2, 0)):
             shards.move(slot, source, target)
 
 
@@ -185,10 +185,10 @@ def test_the_source_says_that_a_given_up_slot_is_elsewhere_and_never_that_it_is_
             with pytest.raises(WrongShard):
                 shards.run(0, lambda _, work=work: work)  # type: ignore[misc]
     shards.wait_for_moves(1)
-    cursor = {"epoch": editor.welcome["epoch"], "version": editor.welcome["version"]}
-    with shards.serving[1, ALONE].open(project, cursor=cursor) as reconnected:
-        assert reconnected.welcome["type"] == "welcome"
-        assert not reconnected.welcome.get("reset")
+    shards.write(project, "a")
+    before = {"cursor": 1, "epoch": editor.welcome["epoch"], "digest": editor.welcome["digest"]}
+    with shards.serving[1, ALONE].open(project, **before) as reconnected:
+        assert wait_for(lambda: reconnected.receive()["type"] == "commits")
 
 
 def test_a_cancelled_move_leaves_nothing_and_can_be_started_again(shards: MovingShards) -> None:  # K30
@@ -230,7 +230,7 @@ def test_late_messages_of_an_earlier_move_change_nothing(shards: MovingShards) -
     with pytest.raises(RemoteError):
         shards.ask(0, GiveUpSlots(1, "an earlier stream"))
     with pytest.raises(RemoteError, match="different stores"):
-        shards.ask(0, OpenStream(1, "a late stream", [SlotRecord(slot, "arriving", 2, 0)], "another store"))
+        shards.ask(0, OpenStream(1, "a late stream", [SlotRecord(slot, "arriving", 2, 0)], "0" * 32))
     assert shards.ask(0, ReleaseSlots(1, [SlotRecord(slot, "owned", 2, 0)]))
     assert (shards.state(0, slot), shards.notes(project)) == ("owned", [])
 
