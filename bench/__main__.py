@@ -24,6 +24,7 @@ from . import (
     assets,
     browser,
     calls,
+    capacity,
     catalog,
     cluster,
     demo,
@@ -67,6 +68,7 @@ SECTIONS = {
     "Import and export": (import_export,),
     "Assets": (assets,),
     "Cluster": (cluster, raft),
+    "Capacity": (capacity,),
     "Browser": (browser, demo, device, editor, viewer),
     "Other systems": (etcd, hocuspocus),
 }
@@ -76,7 +78,7 @@ BENCHMARKS = {
     for module in modules
 }
 #: The options that make a run shorter.
-SIZES = ("runs", "seconds", "history", "projects", "megabytes", "asset_megabytes", "uploads")
+SIZES = ("runs", "seconds", "history", "projects", "megabytes", "asset_megabytes", "uploads", "editors")
 PAGE = Path(__file__).parent / "README.md"
 COLUMNS = (*HEADINGS, "date")
 MARKERS = ("<!-- table -->\n", "<!-- end of table -->")
@@ -101,6 +103,7 @@ def main() -> int:
         "--asset-megabytes", type=int, default=defaults.asset_megabytes, help="size of the file in `assets`, in MiB"
     )
     options.add_argument("--uploads", type=int, default=defaults.uploads, help="uploads at once in `assets`")
+    options.add_argument("--editors", type=int, default=defaults.editors, help="editors of one server in `capacity`")
     options.add_argument("--full", action="store_true", help="a joining node fetches 1 GB instead of 200 MB")
     options.add_argument("--site", type=Path, metavar="DIR", help="a folder with a COPC point cloud, for `demo`")
     options.add_argument("--write", action="store_true", help="update README.md even after a short or slow run")

@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Any
 
+from sharelite.common.names import DEFAULT_WORKSPACE
 from tests.support.server_process import RunningServer
 
 from .raw import new_client
@@ -29,15 +30,23 @@ def contract(columns: int) -> dict[str, Any]:
     }
 
 
-def project(server: RunningServer, name: str, columns: int = 10) -> str:
+def project(server: RunningServer, name: str, columns: int = 10, workspace: str = DEFAULT_WORKSPACE) -> str:
     """Create a project whose table has 100 rows, r0 to r99, with every column filled."""
-    created = server.create(name, contract(columns))
     rows = [["i", "item", [f"r{n}"], {f"c{c}": 0 for c in range(columns - 1)}] for n in range(ROWS)]
-    status, answer = server.request(
-        "POST", f"/v1/projects/{created}/mutations", {"id": [new_client(), 1], "changes": rows}
-    )
+    return filled_project(server, workspace, {"name": name, "contract": contract(columns)}, rows)
+
+
+def filled_project(server: RunningServer, workspace: str, settings: object, changes: object) -> str:
+    status, answer = server.request("POST", f"/v1/workspaces/{workspace}/projects", settings)
+    assert status == 201, answer
+    mutate(server, answer["id"], changes)
+    return str(answer["id"])
+
+
+def mutate(server: RunningServer, project: str, changes: object) -> None:
+    body = {"id": [new_client(), 1], "changes": changes}
+    status, answer = server.request("POST", f"/v1/projects/{project}/mutations", body)
     assert status == 200, answer
-    return created
 
 
 def memory_kib(pid: int) -> int:
@@ -51,12 +60,16 @@ def cpu_seconds(pid: int) -> float:
 
 
 def cpu_seconds_with_children(pid: int) -> float:
-    """Processor time of a process and of its running children."""
+    """Processor time of a process and of its running descendants."""
     seconds = cpu_seconds(pid)
-    for child in subprocess.run(["pgrep", "-P", str(pid)], capture_output=True).stdout.split():
+    for child in children(pid):
         with suppress(OSError):  # it has just ended
-            seconds += cpu_seconds(int(child))
+            seconds += cpu_seconds_with_children(child)
     return seconds
+
+
+def children(pid: int) -> list[int]:
+    return [int(child) for child in subprocess.run(["pgrep", "-P", str(pid)], capture_output=True).stdout.split()]
 
 
 async def cpu_microseconds(pid: int, work: Callable[[], Awaitable[int]]) -> float:
