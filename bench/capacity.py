@@ -20,7 +20,7 @@ import uvloop
 
 from sharelite.cli.demo_projects import CONTRACT, CONTRACT_FILE
 from sharelite.config import SnapshotPolicy
-from tests.support.cluster_processes import cluster_processes
+from tests.support.cluster_processes import NodeProcess, cluster_processes
 from tests.support.server_process import ROOT, TIMEOUT, RunningServer
 
 from . import common
@@ -106,8 +106,9 @@ async def single_server(server: RunningServer, projects: Sequence[str], seconds:
     ]
 
 
-async def three_nodes(nodes: Sequence[RunningServer], projects: Sequence[str], seconds: float) -> list[Figure]:
-    await asyncio.sleep(SETTLE_SECONDS)
+async def three_nodes(nodes: Sequence[NodeProcess], projects: Sequence[str], seconds: float) -> list[Figure]:
+    for node in nodes:
+        await asyncio.to_thread(node.wait_for_path, f"/v1/projects/{projects[-1]}")
     editors = await join(nodes, projects)
     figures = await act(nodes, editors, seconds)
     for editor in editors:
@@ -140,6 +141,7 @@ async def act(nodes: Sequence[RunningServer], editors: Sequence[Editor], seconds
 
     editing = (Editor.edit, EDIT_RATE)
     pointing = (Editor.point, PRESENCE_RATE)
+    await phase(SETTLE_SECONDS)
     idle = await phase(seconds)
     presence = (await phase(seconds, pointing)).minus(idle).per(PRESENCE_RATE)
     await phase(SETTLE_SECONDS, editing)

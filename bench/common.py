@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 import time
 import urllib.request
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 from sharelite.common.names import DEFAULT_WORKSPACE
@@ -60,8 +62,9 @@ def cpu_seconds(pid: int) -> float:
 
 
 def cpu_seconds_with_children(pid: int) -> float:
-    """Processor time of a process and of its running descendants."""
-    seconds = cpu_seconds(pid)
+    """Processor time of a process and of its descendants, including those that have ended."""
+    ended_ticks = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[13:15]  # cutime and cstime
+    seconds = cpu_seconds(pid) + sum(map(int, ended_ticks)) / os.sysconf("SC_CLK_TCK")
     for child in children(pid):
         with suppress(OSError):  # it has just ended
             seconds += cpu_seconds_with_children(child)

@@ -57,7 +57,7 @@ class Bench:
     megabytes: int = 1_000
     asset_megabytes: int = 5_120
     uploads: int = 1_000
-    editors: int = 900
+    editors: int = 450
     #: Whether figures that take minutes run at their full size.
     full: bool = False
     #: A folder with a large point cloud, which the repository cannot contain.

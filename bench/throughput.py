@@ -57,11 +57,7 @@ async def edit_one_by_one(server: RunningServer, projects: Sequence[str], count:
     """Make `count` edits in each project, each after the commit of the one before. Returns the total."""
     first = time.time_ns() % 2**40
     writers = [(await open_writers(server, project, 1, first))[0] for project in projects]
-    for writer in writers:
-        writer.limit = count
-        writer.more(1)
-    for writer in writers:
-        await asyncio.wait_for(writer.finished.wait(), TIMEOUT)
+    await asyncio.gather(*[writer.one_by_one(count) for writer in writers])
     for writer in writers:
         writer.wire.hang_up()
     return sum(writer.done for writer in writers)
@@ -107,19 +103,26 @@ class Writer:
         self.client = client
         self.sent = 0
         self.done = 0
-        #: With one push in flight: the number of commits after which it stops and sets `finished`.
-        self.limit: int | None = None
-        self.finished = asyncio.Event()
+        #: With one push in flight: the number of commits after which it stops and sets `_finished`.
+        self._limit: int | None = None
+        self._finished = asyncio.Event()
         self._values = values
         self._mine = f'"id":["{client}",'.encode()
         wire.on_message = self.received
+
+    async def one_by_one(self, count: int) -> None:
+        """Make this many edits, each after the commit of the one before."""
+        self._limit = self.done + count
+        self._finished.clear()
+        self.more(1)
+        await asyncio.wait_for(self._finished.wait(), TIMEOUT)
 
     def received(self, message: bytes) -> None:
         assert message.startswith(b'{"type":"commits"'), message
         answered = message.count(self._mine)
         self.done += answered
-        if self.done == self.limit:
-            self.finished.set()
+        if self.done == self._limit:
+            self._finished.set()
         elif answered:
             self.more(answered)
 
