@@ -13,6 +13,7 @@ import random
 import time
 from collections.abc import Callable, Sequence
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -20,18 +21,16 @@ import uvloop
 
 from sharelite.cli.demo_projects import CONTRACT, CONTRACT_FILE
 from sharelite.config import SnapshotPolicy
-from tests.support.cluster_processes import NodeProcess, cluster_processes
+from tests.support.cluster_processes import cluster_processes
 from tests.support.server_process import ROOT, TIMEOUT, RunningServer
 
 from . import common
+from .cpu_speed import relative_speed
 from .figure import Bench, Figure, quantile
 from .raw import AsyncWebSocket, BlockingWebSocket, connect, new_client, push, text_frame
 
 EDITORS_PER_PROJECT = 3
 PROJECTS_PER_WORKSPACE = 2
-#: Of one editor, per second.
-EDIT_RATE = 0.1
-PRESENCE_RATE = 2.5
 #: A phase lasts this many times `--seconds`. By default, that is the interval of the server's pings.
 PHASE_FACTOR = 4
 #: Snapshots follow edits within this time.
@@ -43,7 +42,7 @@ values = itertools.count(100)
 
 
 class Usage(NamedTuple):
-    """Processor seconds: of the process that commits, and of all processes."""
+    """Processor seconds: of the main process (server, leader or router), and of all processes."""
 
     main: float
     total: float
@@ -56,27 +55,55 @@ class Usage(NamedTuple):
 
 
 def measure(bench: Bench) -> list[Figure]:
-    seconds = PHASE_FACTOR * bench.seconds
+    figures = []
+    speeds = [relative_speed(time.process_time)]
+    for part in (server_figures, cluster_figures, router_figures, log_figures):
+        figures += part(bench)
+        speeds.append(relative_speed(time.process_time))
+    return [Figure("speed of a core during these benchmarks", "x usual", tuple(speeds)), *figures]
+
+
+def server_figures(bench: Bench) -> list[Figure]:
     with RunningServer(bench.data()) as server:
         projects = create_sites(server, bench.editors // EDITORS_PER_PROJECT)
         time.sleep(SETTLE_SECONDS)
         server.stop()
-        closed_kib = disk_bytes(server.data) / len(projects) / 1024
+        closed = Figure("disk space of a closed project", "KiB", (disk_bytes(server.data) / len(projects) / 1024,))
         server.start()
-        figures = uvloop.run(single_server(server, projects, seconds))
-    with RunningServer(bench.data()) as server:
-        figures.append(Figure("disk space of a closed project with 100 rows", "KiB", (closed_kib,)))
-        figures.append(Figure("disk space of an edit", "bytes", (log_bytes(server),)))
+        return [*uvloop.run(single_server(server, projects, PHASE_FACTOR * bench.seconds)), closed]
+
+
+def cluster_figures(bench: Bench) -> list[Figure]:
+    """With fewer editors, because all three nodes share this machine."""
+
+    async def run() -> list[Figure]:
+        editors = await join(nodes, projects)
+        figures = await activity_figures("cluster", nodes, editors, PHASE_FACTOR * bench.seconds)
+        hang_up(editors)
+        return figures
+
     folder = bench.data()
     folder.mkdir()
     with cluster_processes(folder) as cluster:
         leader = cluster.leader()
         nodes = sorted(cluster.running(), key=lambda node: node is not leader)
-        # Fewer editors, because all three nodes share this machine.
-        projects = create_sites(leader, len(projects) // len(nodes))
-        figures += uvloop.run(three_nodes(nodes, projects, seconds))
+        projects = create_sites(leader, bench.editors // EDITORS_PER_PROJECT // len(nodes))
+        for node in nodes:
+            node.wait_for_path(f"/v1/projects/{projects[-1]}")
+        figures = uvloop.run(run())
         assert cluster.leader() is leader, "the leader changed during the run"
     return figures
+
+
+def router_figures(bench: Bench) -> list[Figure]:
+    async def run() -> Usage:
+        editors = await join([sharded], create_sites(sharded, bench.editors // EDITORS_PER_PROJECT))
+        cost = await act([sharded], editors, PHASE_FACTOR * bench.seconds, EDITING, POINTING)
+        hang_up(editors)
+        return cost
+
+    with RunningServer(bench.data(), "--shards", "2") as sharded:
+        return [Figure("router: a working editor, per second", "µs of CPU time", (1e6 * uvloop.run(run()).main,))]
 
 
 def create_sites(server: RunningServer, count: int) -> list[str]:
@@ -94,26 +121,16 @@ async def single_server(server: RunningServer, projects: Sequence[str], seconds:
     before = usage([server])
     editors += await join([server], others)
     joining = usage([server]).minus(before).per(len(others) * EDITORS_PER_PROJECT)
-    figures = [*cost_figures("one server: an editor joins", joining), *await act([server], editors, seconds)]
+    figures = await activity_figures("one server", [server], editors, seconds)
     grown_kib = (common.memory_kib(server.pid) - kib) / len(others)
     grown_disk = (disk_bytes(server.data) - disk) / len(others)
-    for editor in editors:
-        editor.ws.hang_up()
+    hang_up(editors)
     return [
         *figures,
+        Figure("one server: an editor joins, main process", "µs of CPU time", (1e6 * joining.main,)),
         Figure(f"memory of an open project with {EDITORS_PER_PROJECT} editors", "KiB", (grown_kib,)),
         Figure("extra disk space of an open project", "KiB", (grown_disk / 1024,)),
     ]
-
-
-async def three_nodes(nodes: Sequence[NodeProcess], projects: Sequence[str], seconds: float) -> list[Figure]:
-    for node in nodes:
-        await asyncio.to_thread(node.wait_for_path, f"/v1/projects/{projects[-1]}")
-    editors = await join(nodes, projects)
-    figures = await act(nodes, editors, seconds)
-    for editor in editors:
-        editor.ws.hang_up()
-    return figures
 
 
 async def join(nodes: Sequence[RunningServer], projects: Sequence[str]) -> list[Editor]:
@@ -127,31 +144,26 @@ async def join(nodes: Sequence[RunningServer], projects: Sequence[str]) -> list[
     return editors
 
 
-async def act(nodes: Sequence[RunningServer], editors: Sequence[Editor], seconds: float) -> list[Figure]:
+def hang_up(editors: Sequence[Editor]) -> None:
+    for editor in editors:
+        editor.ws.hang_up()
+
+
+async def activity_figures(
+    kind: str, nodes: Sequence[RunningServer], editors: Sequence[Editor], seconds: float
+) -> list[Figure]:
     """Measure each activity alone, and then both together. The first node is the leader."""
-
-    async def phase(length: float, *rates: tuple[Callable[[Editor], None], float]) -> Usage:
-        """The usage for one editor and second."""
-        before = usage(nodes)
-        await asyncio.gather(asyncio.sleep(length), *[repeat(action, editors, rate, length) for action, rate in rates])
-        async with asyncio.timeout(TIMEOUT):
-            while any(editor.unanswered for editor in editors):
-                await asyncio.sleep(0.01)
-        return usage(nodes).minus(before).per(len(editors) * length)
-
-    editing = (Editor.edit, EDIT_RATE)
-    pointing = (Editor.point, PRESENCE_RATE)
+    phase = partial(act, nodes, editors)
     await phase(SETTLE_SECONDS)
     idle = await phase(seconds)
-    presence = (await phase(seconds, pointing)).minus(idle).per(PRESENCE_RATE)
-    await phase(SETTLE_SECONDS, editing)
-    edit = (await phase(seconds, editing)).minus(idle).per(EDIT_RATE)
+    presence = (await phase(seconds, POINTING)).minus(idle).per(POINTING.rate)
+    await phase(SETTLE_SECONDS, EDITING)
+    edit = (await phase(seconds, EDITING)).minus(idle).per(EDITING.rate)
     for editor in editors:
         editor.latencies.clear()
-    both = await phase(seconds, editing, pointing)
+    both = await phase(seconds, EDITING, POINTING)
     latencies = [latency for editor in editors for latency in editor.latencies]
-    kind = "one server" if len(nodes) == 1 else "cluster"
-    name = f"{kind}: {len(editors):,} editors"
+    name = f"{kind}: {len(editors):,} working editors"
     return [
         *cost_figures(f"{kind}: an idle editor, per second", idle),
         *cost_figures(f"{kind}: a presence update", presence),
@@ -162,13 +174,24 @@ async def act(nodes: Sequence[RunningServer], editors: Sequence[Editor], seconds
     ]
 
 
-async def repeat(action: Callable[[Editor], None], editors: Sequence[Editor], rate: float, seconds: float) -> None:
-    """Let editors act at random times, each `rate` times a second on average."""
+async def act(
+    nodes: Sequence[RunningServer], editors: Sequence[Editor], seconds: float, *activities: Activity
+) -> Usage:
+    """Returns the usage for one editor and second."""
+    before = usage(nodes)
+    await asyncio.gather(asyncio.sleep(seconds), *[repeat(each, editors, seconds) for each in activities])
+    async with asyncio.timeout(TIMEOUT):
+        while any(editor.unanswered for editor in editors):
+            await asyncio.sleep(0.01)
+    return usage(nodes).minus(before).per(len(editors) * seconds)
+
+
+async def repeat(activity: Activity, editors: Sequence[Editor], seconds: float) -> None:
     start = time.perf_counter()
-    for offset in sorted(random.uniform(0, seconds) for _ in range(round(rate * len(editors) * seconds))):
+    for offset in sorted(random.uniform(0, seconds) for _ in range(round(activity.rate * len(editors) * seconds))):
         if (wait := start + offset - time.perf_counter()) > 0:
             await asyncio.sleep(wait)
-        action(random.choice(editors))
+        activity.action(random.choice(editors))
 
 
 class Editor:
@@ -196,6 +219,17 @@ class Editor:
             self.latencies.append(time.perf_counter() - self.unanswered.pop(0))
 
 
+class Activity(NamedTuple):
+    """`rate`: how often one editor does it in a second, on average."""
+
+    action: Callable[[Editor], None]
+    rate: float
+
+
+EDITING = Activity(Editor.edit, 0.1)
+POINTING = Activity(Editor.point, 2.5)
+
+
 def move_annotation() -> str:
     value = next(values)
     return json.dumps([["u", "annotation", [f"a{value % common.ROWS}"], {"position.x": value / 1000}]])
@@ -212,20 +246,20 @@ def cost_figures(name: str, cost: Usage) -> list[Figure]:
     ]
 
 
-def log_bytes(server: RunningServer) -> float:
+def log_figures(bench: Bench) -> list[Figure]:
     """The growth of the log for one edit that shares no batch."""
-    [project] = create_sites(server, 1)
-    log = server.data / "projects" / project / "log.db"
-    server.stop()
-    before = log.stat().st_size
-    server.start()
-    client = new_client()
-    with closing(BlockingWebSocket(server.port, project, client)) as ws:
-        for counter in range(1, LOG_EDITS + 1):
-            ws.send(push(client, counter, move_annotation()))
-            assert ws.receive().startswith(b'{"type":"commits"')
-    server.stop()
-    return (log.stat().st_size - before) / LOG_EDITS
+    with RunningServer(bench.data()) as server:
+        [project] = create_sites(server, 1)
+        log = server.data / "projects" / project / "log.db"
+        server.stop()
+        before = log.stat().st_size
+        server.start()
+        client = new_client()
+        with closing(BlockingWebSocket(server.port, project, client)) as ws:
+            for counter in range(1, LOG_EDITS + 1):
+                ws.send(push(client, counter, move_annotation()))
+                assert ws.receive().startswith(b'{"type":"commits"')
+    return [Figure("disk space of an edit", "bytes", ((log.stat().st_size - before) / LOG_EDITS,))]
 
 
 def disk_bytes(folder: Path) -> int:

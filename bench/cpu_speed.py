@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import statistics
 import time
+from collections.abc import Callable
 
 LOOPS = 2_000_000
 TRIES = 5
@@ -13,14 +14,14 @@ USUAL_SECONDS = 0.055
 MIN_SPEED = 0.75
 
 
-def relative_speed() -> float:
-    """The speed relative to the usual one."""
-    return USUAL_SECONDS / statistics.median(_seconds() for _ in range(TRIES))
+def relative_speed(clock: Callable[[], float] = time.perf_counter) -> float:
+    """The speed relative to the usual one. By `time.process_time`, waiting for a core does not count."""
+    return USUAL_SECONDS / statistics.median(_seconds(clock) for _ in range(TRIES))
 
 
-def _seconds() -> float:
-    start = time.perf_counter()
+def _seconds(clock: Callable[[], float]) -> float:
+    start = clock()
     total = 0
     for number in range(LOOPS):
         total += number
-    return time.perf_counter() - start
+    return clock() - start

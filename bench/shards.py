@@ -60,7 +60,9 @@ def edit_figures(bench: Bench, single: RunningServer, sharded: RunningServer) ->
     workspaces: list[str] = []
     for shard in (0, 1):
         names = (f"team-{number}" for number in itertools.count())
-        workspaces += itertools.islice((name for name in names if owner[slot_of_workspace(name)] == shard), PROJECTS // 2)
+        workspaces += itertools.islice(
+            (name for name in names if owner[slot_of_workspace(name)] == shard), PROJECTS // 2
+        )
     projects = {
         server: [common.project(server, "edit", workspace=workspace) for workspace in workspaces]
         for server in (single, sharded)
