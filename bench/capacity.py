@@ -74,10 +74,10 @@ def server_figures(bench: Bench) -> list[Figure]:
 
 
 def cluster_figures(bench: Bench) -> list[Figure]:
-    """With fewer editors, because all three nodes share this machine."""
+    """With fewer editors, because all three nodes share this machine. They use the leader, as they do through a router."""
 
     async def run() -> list[Figure]:
-        editors = await join(nodes, projects)
+        editors = await join(leader, projects)
         figures = await activity_figures("cluster", nodes, editors, PHASE_FACTOR * bench.seconds)
         hang_up(editors)
         return figures
@@ -88,8 +88,6 @@ def cluster_figures(bench: Bench) -> list[Figure]:
         leader = cluster.leader()
         nodes = sorted(cluster.running(), key=lambda node: node is not leader)
         projects = create_sites(leader, bench.editors // EDITORS_PER_PROJECT // len(nodes))
-        for node in nodes:
-            node.wait_for_path(f"/v1/projects/{projects[-1]}")
         figures = uvloop.run(run())
         assert cluster.leader() is leader, "the leader changed during the run"
     return figures
@@ -97,7 +95,7 @@ def cluster_figures(bench: Bench) -> list[Figure]:
 
 def router_figures(bench: Bench) -> list[Figure]:
     async def run() -> Usage:
-        editors = await join([sharded], create_sites(sharded, bench.editors // EDITORS_PER_PROJECT))
+        editors = await join(sharded, create_sites(sharded, bench.editors // EDITORS_PER_PROJECT))
         cost = await act([sharded], editors, PHASE_FACTOR * bench.seconds, EDITING, POINTING)
         hang_up(editors)
         return cost
@@ -115,11 +113,11 @@ def create_sites(server: RunningServer, count: int) -> list[str]:
 
 async def single_server(server: RunningServer, projects: Sequence[str], seconds: float) -> list[Figure]:
     first, *others = projects
-    editors = await join([server], [first])  # This loads the contract and starts the child processes.
+    editors = await join(server, [first])  # This loads the contract and starts the child processes.
     kib = common.memory_kib(server.pid)
     disk = disk_bytes(server.data)
     before = usage([server])
-    editors += await join([server], others)
+    editors += await join(server, others)
     joining = usage([server]).minus(before).per(len(others) * EDITORS_PER_PROJECT)
     figures = await activity_figures("one server", [server], editors, seconds)
     grown_kib = (common.memory_kib(server.pid) - kib) / len(others)
@@ -133,14 +131,14 @@ async def single_server(server: RunningServer, projects: Sequence[str], seconds:
     ]
 
 
-async def join(nodes: Sequence[RunningServer], projects: Sequence[str]) -> list[Editor]:
-    """Each editor downloads the project and connects. Those of one project use different nodes."""
+async def join(server: RunningServer, projects: Sequence[str]) -> list[Editor]:
+    """Each editor downloads the project and connects."""
     editors = []
     for project in projects:
-        for node in itertools.islice(itertools.cycle(nodes), EDITORS_PER_PROJECT):
-            await asyncio.to_thread(common.download, node, f"/v1/projects/{project}/db")
+        for _ in range(EDITORS_PER_PROJECT):
+            await asyncio.to_thread(common.download, server, f"/v1/projects/{project}/db")
             client = new_client()
-            editors.append(Editor(await connect(node.port, project, client), client))
+            editors.append(Editor(await connect(server.port, project, client), client))
     return editors
 
 
