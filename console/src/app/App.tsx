@@ -3,6 +3,8 @@ import logo from '../icon.svg';
 import { ProjectPage } from '../project/ProjectPage';
 import { ProjectList } from '../projects/ProjectList';
 import { ServerPage } from '../server/ServerPage';
+import { ShardsPage } from '../server/ShardsPage';
+import { useShardNumbers } from '../server/shards';
 import { IconButton } from '../ui/Icon';
 import { Toast } from '../ui/messages';
 import { WorkspaceSidebar } from '../workspaces/WorkspaceList';
@@ -30,12 +32,13 @@ export function App() {
           <span className="wide-only">Sharelite</span>
         </a>
         <nav aria-label={t('Main menu')}>
-          <a href="#/" aria-current={page !== 'server'}>
+          <a href="#/" aria-current={page !== 'server' && page !== 'shards'}>
             {t('Projects')}
           </a>
           <a href="#/server" aria-current={page === 'server'}>
             {t('Server')}
           </a>
+          <ShardsLink isCurrent={page === 'shards'} />
           <a href={isChinese ? 'docs/zh/' : 'docs/'}>{t('Docs')}</a>
           <a className="wide-only" href={isChinese ? 'docs/zh/http.html' : 'docs/http.html'}>
             API
@@ -63,6 +66,8 @@ export function App() {
         <ProjectPage key={id} id={encodeURIComponent(id)} />
       ) : page === 'server' ? (
         <ServerPage />
+      ) : page === 'shards' ? (
+        <ShardsPage />
       ) : (
         <Workspace name={page === 'workspaces' && id ? encodeURIComponent(id) : undefined} section={section} />
       )}
@@ -84,6 +89,16 @@ function Workspace({ name, section }: { name: string | undefined; section: strin
         )}
       </main>
     </div>
+  );
+}
+
+function ShardsLink({ isCurrent }: { isCurrent: boolean }) {
+  return (
+    Boolean(useShardNumbers()?.length) && (
+      <a href="#/shards" aria-current={isCurrent}>
+        {t('Shards')}
+      </a>
+    )
   );
 }
 

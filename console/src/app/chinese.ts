@@ -419,4 +419,34 @@ export const chinese = {
     '此服务器没有备份。启动时可用 --backup 指定文件夹或 S3 存储桶。',
   'Newest version': '最新版本',
   'Newest snapshot': '最新快照',
+
+  // Shards
+  Shards: '分片',
+  Shard: '分片',
+  'Shard {n}': '分片 {n}',
+  'This server has no shards': '此服务器没有分片',
+  'To use several cores, start it with --shards and their number.': '要使用多个核心，启动时用 --shards 指定分片数。',
+  'This shard is a single server. A cluster of three nodes keeps working when one fails.':
+    '此分片是单台服务器。三节点集群在一个节点故障时仍可继续工作。',
+  Slots: '槽',
+  '{n} slot|{n} slots': '{n} 个槽',
+  'Each workspace is in one of 256 slots. The id of a project begins with its slot.':
+    '每个工作区属于 256 个槽中的一个。项目 ID 的前两位就是它的槽。',
+  'The slots, colored by shard': '各个槽，按分片着色',
+  Unavailable: '不可用',
+  'not ready': '未就绪',
+  drained: '已清空',
+  Moves: '迁移',
+  'waiting for its turn': '排队中',
+  copying: '复制中',
+  'handing over': '交接中',
+  'cleaning up': '清理中',
+  '{done} of {n} project|{done} of {n} projects': '{done} / {n} 个项目',
+  'Cluster and backup': '集群和备份',
+  Commands: '命令',
+  'People can keep editing during a move. You can repeat each command at any time.':
+    '迁移期间用户可以继续编辑。每条命令都可以随时重复执行。',
+  'Spread the slots over all shards, also over new ones': '把槽分摊到所有分片，包括新加入的',
+  'Move some slots': '迁移一部分槽',
+  'Empty a shard before you remove it': '移除分片之前先将它清空',
 };

@@ -1,11 +1,12 @@
 import { statusOf, titleOf, useContracts, usePolled, usePolledPages, useUser } from '../app/api';
-import { href } from '../app/route';
+import { href, route, setQuery } from '../app/route';
 import { PageError } from '../app/SignIn';
 import { t } from '../app/text';
 import { MoreButton } from '../ui/controls';
 import { ErrorMessage, Loading } from '../ui/messages';
 import { WorkspacesCard } from '../workspaces/WorkspaceList';
 import { DEFAULT_WORKSPACE, useWorkspaces } from '../workspaces/workspaces';
+import { useShardNumbers } from './shards';
 
 interface Member {
   node: string;
@@ -37,9 +38,16 @@ interface BackupStatus {
   }[];
 }
 
+/** Without a number, a router would pick any shard. */
+const onShard = (path: string, shard: number | undefined): string =>
+  shard === undefined ? path : `${path}?shard=${shard}`;
+
 export function ServerPage() {
   const { data: user, error } = useUser();
-  const health = usePolled<object>('readyz');
+  const shards = useShardNumbers();
+  const chosen = route.use().query.shard;
+  const shard = shards?.find((number) => `${number}` === chosen) ?? shards?.[0];
+  const health = usePolled<object>(onShard('readyz', shard));
   const { error: listError } = useWorkspaces();
   if (statusOf(listError) === 401)
     return (
@@ -52,11 +60,20 @@ export function ServerPage() {
       <div className="page">
         <div className="row">
           <h1>{t('Server')}</h1>
+          {shard !== undefined && (
+            <select aria-label={t('Shard')} value={shard} onChange={({ target }) => setQuery({ shard: target.value })}>
+              {shards?.map((number) => (
+                <option key={number} value={number}>
+                  {t('Shard {n}', { n: number })}
+                </option>
+              ))}
+            </select>
+          )}
           {health.data && !health.error && <span className="badge good">{t('ready')}</span>}
         </div>
         <ErrorMessage error={health.error ?? error} />
-        {user?.admin && <Cluster />}
-        {user?.admin && <Backup />}
+        {user?.admin && shards && <Cluster shard={shard} />}
+        {user?.admin && shards && <Backup key={shard} shard={shard} />}
         <WorkspacesCard />
         {user?.can_create && <Contracts />}
       </div>
@@ -82,13 +99,17 @@ function Contracts() {
   );
 }
 
-function Cluster() {
-  const { data, error } = usePolled<ClusterStatus>('v1/cluster');
+function Cluster({ shard }: { shard: number | undefined }) {
+  const { data, error } = usePolled<ClusterStatus>(onShard('v1/cluster', shard));
   return (
     <section className="card padded" aria-label={t('Cluster')}>
       <h2>{t('Cluster')}</h2>
       {statusOf(error) === 404 ? (
-        <p className="soft">{t('This server runs alone. A cluster of three nodes keeps working when one fails.')}</p>
+        <p className="soft">
+          {shard === undefined
+            ? t('This server runs alone. A cluster of three nodes keeps working when one fails.')
+            : t('This shard is a single server. A cluster of three nodes keeps working when one fails.')}
+        </p>
       ) : (
         <ErrorMessage error={error} />
       )}
@@ -158,8 +179,9 @@ function Node({ member }: { member: Member }) {
   );
 }
 
-function Backup() {
-  const { pages, error, loadMore } = usePolledPages<BackupStatus>('v1/backup');
+function Backup({ shard }: { shard: number | undefined }) {
+  const parameters = shard === undefined ? undefined : { shard: `${shard}` };
+  const { pages, error, loadMore } = usePolledPages<BackupStatus>('v1/backup', parameters);
   const data = pages?.[0];
   return (
     <section className="card padded" aria-label={t('Backup')}>
