@@ -37,6 +37,7 @@ from .assets.asset_service import ASSET_THREADS, AssetService
 from .backup.asset_backup import AssetBackup
 from .backup.backup_scheduler import BackupScheduler
 from .backup.backup_worker import BackupWorker
+from .backup.move_backup import MoveBackup
 from .backup.restore_service import RestoreService
 from .catalog.catalog import Catalog
 from .catalog.catalog_records import NodeRecord
@@ -68,6 +69,7 @@ from .schema.contract_files import SUFFIX, read
 from .service.authorizer import Authorizer
 from .service.follower_requests import answer_follower
 from .service.leader_sql import SqlForLeader
+from .service.operator_access import RestoreProject, restore_here
 from .service.services import Backup, Services
 from .shards.moves.move_source import MoveSource
 from .shards.moves.move_target import MoveTarget
@@ -220,7 +222,7 @@ class Sharelite(Starlette):
         shard: InShard | None = None,
     ) -> None:
         self.settings = settings
-        self.metrics = Metrics()
+        self.metrics = Metrics(is_shard=shard is not None)
         self._cluster = cluster
         self._shard = shard
         #: Called with a reason if this cluster node has to stop. The process that runs it decides how.
@@ -350,13 +352,13 @@ class Sharelite(Starlette):
         if self._cluster is not None:
             stack.push_async_callback(AssetStoreCheck(node, assets).close)
         texts = TextCompaction(catalog)
-        backup = None if settings.backup is None else self._backup(settings.backup, node, assets)
-        webhooks = stack.enter_context(closing(WebhookService(catalog, settings.webhooks, settings.limits)))
         shards = ShardLinks(node, self._shard)
         stack.push_async_callback(shards.close)
         authorizer = Authorizer(self._authenticate, catalog, shards, settings.limits, settings.personal_workspaces)
         shards.handle(ProbeNode, partial(shards.answer_probe, self._authenticate is not local))
         ShardReporter(node, shards)
+        backup = None if settings.backup is None else self._backup(settings.backup, node, shards, assets)
+        webhooks = stack.enter_context(closing(WebhookService(catalog, settings.webhooks, settings.limits)))
         services = Services(
             catalog, authorizer, self.metrics, signer, node, shards, imports, exports, scope_files, assets, texts,
             backup, webhooks, settings.limits,
@@ -370,6 +372,7 @@ class Sharelite(Starlette):
         catalog.on_stop.append(backend.on_project_stopped)
         catalog.on_withdraw.append(backend.disconnect)
         node.links.handle(SqlForLeader, partial(answer_follower, services))
+        shards.handle(RestoreProject, partial(restore_here, services))
         node.links.handle(EmbeddedCall, partial(answer_embedded_call, partial(EmbeddedApi, lambda: services)))
         answer_other_shards(backend)
         for start in (imports.start, exports.start, scope_files.start):
@@ -411,6 +414,11 @@ class Sharelite(Starlette):
         stack.push_async_callback(SlotReplicas(node, shards, data).close)
         cleanup = SlotCleanup(node, shards, data)
         target = MoveTarget(node, shards, shard, cleanup, services.contracts, services.assets, queue_events, data)
+        target.on_arrival.append(self.metrics.count_move)
+        if services.backup is not None:
+            backup = MoveBackup(node.catalog, services.backup.scheduler, services.backup.assets)
+            target.before_release.append(backup.back_up)
+            cleanup.before_deletion.append(backup.let_expire)
         return [cleanup, target]
 
     async def _assets(self, catalog: Catalog, stack: AsyncExitStack) -> AssetService:
@@ -425,12 +433,12 @@ class Sharelite(Starlette):
         is_backup = settings.backup is not None and is_same_store(address, settings.backup)
         return AssetService(catalog, store, threads, settings.limits, data_disk, is_backup, settings.backup_policy.days)
 
-    def _backup(self, address: str, node: Node, assets: AssetService) -> Backup:
+    def _backup(self, address: str, node: Node, shards: ShardLinks, assets: AssetService) -> Backup:
         catalog = node.catalog
         data = self.settings.data
         policy = self.settings.backup_policy
-        worker = BackupWorker(address, data, policy)
-        scheduler = BackupScheduler(catalog, worker, data, policy, node.shares_backup, assets.is_backup)
+        worker = BackupWorker(address, shards.me, data, policy)
+        scheduler = BackupScheduler(catalog, worker, data, policy, node.shares_backup, assets.is_backup, shards.numbers)
         catalog.on_missing_rows.append(scheduler.fetch_rows)
         restores = RestoreService(catalog, assets, data, worker, scheduler.upload_now, scheduler.invalidate)
         return Backup(scheduler, AssetBackup(catalog, assets, scheduler, worker, policy), restores)

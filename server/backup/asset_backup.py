@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from weakref import WeakValueDictionary
 
@@ -17,6 +17,7 @@ from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ProjectRecord
 from ..catalog.log_follower import LogFollower, Schedule
 from ..common.errors import ShareliteError
+from ..common.slots import slot_of_id
 from ..config import BackupPolicy
 from ..storage.object_store import ObjectStoreError
 from .backed_up_assets import AssetReport
@@ -59,6 +60,7 @@ class AssetBackup(LogFollower):
         #: Why no assets can be copied now, and why those of individual projects cannot.
         self.problem: str | None = None
         self.problems: dict[str, str] = {}
+        catalog.slots.on_loss.append(self._forget_slots)
 
     def wants(self, project: str) -> bool:
         return self._assets.has_store and not self._assets.is_backup
@@ -82,6 +84,7 @@ class AssetBackup(LogFollower):
             return MIN_PAUSE_SECONDS
         await self._scheduler.claim()
         report = await self._copy(record)
+        self._catalog.slots.require_project(project)  # or its problems would be reported here forever
         for home in report.copied:
             for other in self._sharing.pop(home, set()) - {project}:
                 self.wake(other)
@@ -102,6 +105,20 @@ class AssetBackup(LogFollower):
             return None if report.damage is None else MAX_CHECK_SECONDS
         age = time.time() - report.unfinished_since
         return max(MIN_PAUSE_SECONDS, self._schedule.max_lag_seconds, min(age / 10, MAX_CHECK_SECONDS))
+
+    async def copy_now(self, project: str) -> None:
+        """Copy all complete assets of a project. Raises ShareliteError."""
+        while self.wants(project):
+            report = await self._copy(self._catalog.projects.get(project))
+            if report.damage is not None:
+                raise ShareliteError(report.damage)
+            if not report.has_more:
+                return
+
+    def _forget_slots(self, slots: Collection[str]) -> None:
+        for projects in (self._continuing, self.problems):
+            for project in [each for each in projects if slot_of_id(each) in slots]:
+                del projects[project]
 
     async def _copy(self, record: ProjectRecord) -> AssetReport:
         address = self._assets.store.objects.address

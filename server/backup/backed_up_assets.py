@@ -18,8 +18,9 @@ from msgspec.structs import replace
 from ..common.errors import Damaged
 from ..storage.assets.asset_manifest import AssetInvalid, AssetManifest
 from ..storage.assets.asset_store import ASSETS, MANIFEST, AssetStore, Pin, workspace_key
-from ..storage.object_store import ObjectNotFound, ObjectStore, in_parallel
+from ..storage.object_store import ObjectNotFound, in_parallel
 from .backup_layout import ASSET_COPIES, CLOCK_SECONDS, BackupIndex
+from .backup_parts import ProjectCopies, has_copies
 from .project_restorer import Progress, no_progress
 from .restore_point import RestorePoint
 
@@ -124,11 +125,6 @@ def _copy_asset(
     yield from (number for number in in_parallel(copy, numbers, CONCURRENCY) if number is not None)
 
 
-def has_copies(backup: ObjectStore) -> bool:
-    """False if the backup has never had an asset, or is the store of assets itself."""
-    return backup.stat(ASSET_COPIES) is not None
-
-
 # Restoring
 
 
@@ -140,12 +136,13 @@ def needed_since(index: BackupIndex, point: RestorePoint, committed: int, is_del
     return committed if point.version is not None or is_deleted or index.deleted is not None else None
 
 
-def pins_to_restore(backup: AssetStore, workspace: str, project: str, since: int | None) -> list[Pin]:
+def pins_to_restore(copies: ProjectCopies, since: int | None) -> list[Pin]:
     """The pins of a project in the backup, one for each asset. `since`: see `needed_since`."""
-
-    found = list(backup.pins(workspace_key(workspace), project))
+    backup = AssetStore(copies.assets(since))
+    key = workspace_key(copies.index.workspace)
+    found = list(backup.pins(key, copies.index.id))
     if since is not None:
-        removed = backup.removed_pins(workspace_key(workspace), project)
+        removed = backup.removed_pins(key, copies.index.id)
         found += [pin for pin in removed if pin.at >= since / 1000 - CLOCK_SECONDS]
     pins: dict[str, Pin] = {}
     for pin in found:

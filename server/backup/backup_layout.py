@@ -20,6 +20,9 @@ ROOT = "sharelite.json"
 GARBAGE = "garbage.json"
 CHUNKS = "chunks/"
 PROJECTS = "projects/"
+#: Followed by the number of a shard other than 0: its part of the backup, and an empty object that is cheap to list.
+SHARDS = "shards/"
+SHARD_NUMBERS = "shard-numbers/"
 #: Exists if the assets in the backup are copies. Without it, a server uses them, and only that server collects them.
 ASSET_COPIES = "asset-copies.json"
 #: Maximum difference between the clocks of the server and the storage. S3 rejects requests at 15 minutes.
@@ -86,7 +89,8 @@ class BackupIndex(Struct, frozen=True):
 
     `updated` is the time of the last commit, and `at` the time of this write, in ms since 1970. `first` is the digest
     of entry 1: a restored log keeps it, while another project's log has a different one. `base` names the object that
-    lists the chunks of the imported file on which the log is based.
+    lists the chunks of the imported file on which the log is based. `moved` is set once another shard has the project
+    in its part of the backup, and for the catalog of a shard without slots. Such a copy expires like a deleted one.
     """
 
     format: int
@@ -108,6 +112,7 @@ class BackupIndex(Struct, frozen=True):
     meta: str = "{}"
     members: tuple[StoredMember, ...] = ()
     deleted: int | None = None
+    moved: int | None = None
     base: str | None = None
     log: tuple[LogSegment, ...] = ()
     snapshots: tuple[StoredSnapshot, ...] = ()
@@ -118,6 +123,11 @@ class BackupIndex(Struct, frozen=True):
     def label(self) -> str:
         """For lists and messages: the name or the title, after the workspace unless that is the default one."""
         return with_workspace(self.workspace, self.name or self.title or self.id)
+
+    @property
+    def expires(self) -> bool:
+        """Whether garbage collection removes this copy after the retention period."""
+        return self.deleted is not None or self.moved is not None
 
     def object_names(self) -> set[str]:
         """Names of all objects of this project that must be kept, except chunks."""

@@ -11,7 +11,7 @@ import asyncio
 import logging
 import time
 from collections import OrderedDict
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import ExitStack, asynccontextmanager, suppress
 from itertools import chain, islice
 from pathlib import Path
@@ -21,11 +21,12 @@ from weakref import WeakValueDictionary
 import apsw
 
 from ..catalog.catalog import Catalog
-from ..catalog.catalog_records import ProjectRecord
+from ..catalog.catalog_records import ProjectRecord, SlotRecord
 from ..catalog.log_follower import LogFollower, Schedule
 from ..catalog.project_index import SCAN_ROWS
 from ..common.errors import Damaged, ShareliteError
 from ..common.names import CATALOG_ID
+from ..common.slots import slot_of_id
 from ..config import BackupPolicy
 from ..storage.snapshots.manifest import Snapshot
 from .backup_worker import BackupWorker
@@ -64,7 +65,7 @@ class LastUpload(NamedTuple):
 
 class BackupScheduler(LogFollower):
     """Its cursor is each project's index in the backup. `data` is the data directory. `is_shared`: see UploadTask.
-    `is_asset_store`: the server keeps its assets at the same address."""
+    `is_asset_store`: the server keeps its assets at the same address. `shards` returns the numbers of all shards."""
 
     def __init__(
         self,
@@ -74,11 +75,13 @@ class BackupScheduler(LogFollower):
         policy: BackupPolicy,
         is_shared: bool,
         is_asset_store: bool,
+        shards: Callable[[], list[int]],
     ) -> None:
         schedule = Schedule(policy.quiet_seconds, policy.max_lag_seconds, concurrency=CONCURRENCY)
         super().__init__("the backup", catalog, schedule)
         self._is_shared = is_shared
         self._is_asset_store = is_asset_store
+        self._shards = shards
         self._worker = worker
         self._data = data
         self._policy = policy
@@ -90,11 +93,13 @@ class BackupScheduler(LogFollower):
         self._claim_lock = asyncio.Lock()
         #: Set while the backup is known to belong to this server, which is certain once it has accepted the catalog.
         self._owns_backup = asyncio.Event()
+        self._claimed_slots: Mapping[str, SlotRecord] = {}
         self._next_sweep = time.monotonic() + FIRST_SWEEP_SECONDS
         #: Why no backup is possible now, and why individual projects cannot be backed up.
         self.problem: str | None = None
         self.problems: dict[str, str] = {}
         catalog.on_access_change.append(self._on_access_change)
+        catalog.slots.on_loss.append(self._forget_slots)
 
     def wants(self, project: str) -> bool:
         record = self._catalog.projects.get_any(project)
@@ -180,6 +185,16 @@ class BackupScheduler(LogFollower):
         await self._claim_backup()
         await self._upload(project)
 
+    async def mark_moved(self, slots: Collection[str]) -> None:
+        """Let the copies of projects expire whose slots this shard has given up. Raises ShareliteError."""
+        await self._claim_backup()
+        for project, lock in list(self._locks.items()):
+            if slot_of_id(project) in slots:
+                async with lock:  # an upload that began before the move may still be running
+                    pass
+        self._forget_slots(slots)
+        await self._worker.call("mark_moved", list(slots))
+
     async def fetch_rows(self, project: str) -> None:
         """Fetch the rows of a project that has only its log on this node. On failure, they are rebuilt from the log."""
         if self.problem is None:
@@ -227,7 +242,7 @@ class BackupScheduler(LogFollower):
                 if may_lack_deletions:
                     await self._worker.call("delete_missed")
                     may_lack_deletions = False
-                if removed := await self._worker.call("sweep", self._is_asset_store):
+                if removed := await self._worker.call("sweep", self._is_asset_store, self._shards()):
                     logger.info("deleted unneeded objects from the backup", extra={"objects": removed})
             except ShareliteError as problem:
                 logger.warning("garbage collection of the backup failed, retrying later: %s", problem)
@@ -244,6 +259,11 @@ class BackupScheduler(LogFollower):
         self._changed_members.discard(project)
         self.problems.pop(project, None)
 
+    def _forget_slots(self, slots: Collection[str]) -> None:
+        for project in {*self._uploads, *self._changed_members, *self.problems} - {CATALOG_ID}:
+            if slot_of_id(project) in slots:
+                self._forget(project)
+
     def _on_access_change(self, project: str) -> None:
         if self._catalog.is_leader:
             self._changed_members.add(project)
@@ -254,10 +274,13 @@ class BackupScheduler(LogFollower):
         self._uploads.clear()
 
     async def _claim_backup(self) -> None:
-        """Upload the catalog, unless the backup has accepted it before. Raises ShareliteError."""
+        """Upload the catalog, unless the backup has accepted it with its current slots. So a restore never finds a
+        project in the part of a shard that does not know yet that it owns the slot. Raises ShareliteError."""
         async with self._claim_lock:
-            if not self._owns_backup.is_set():
+            slots = self._catalog.slots.records
+            if not self._owns_backup.is_set() or slots != self._claimed_slots:
                 await self._upload(CATALOG_ID)
+                self._claimed_slots = slots
 
     async def _delete(self, project: str) -> None:
         async with self._lock_of(project):
@@ -317,7 +340,9 @@ class BackupScheduler(LogFollower):
         """Upload a project. Raises ShareliteError."""
         if project == CATALOG_ID:
             folder = self._data / "catalog"
-            task = UploadTask(project, str(folder), "catalog", is_shared=self._is_shared)
+            slots = self._catalog.slots.records.values()
+            is_vacant = self._worker.shard != 0 and all(slot.state == "left" for slot in slots)
+            task = UploadTask(project, str(folder), "catalog", is_shared=self._is_shared, is_vacant=is_vacant)
             return LastUpload(await self._worker.upload(task), None)
         self._changed_members.discard(project)
         members = await stored_members(self._catalog, project)

@@ -14,18 +14,20 @@ from ..processes.worker_process import ProcessEnded, WorkerProcess
 from ..storage.assets.asset_store import Pin
 from ..storage.object_store import ObjectStoreError
 from .backup_layout import BackupIndex
+from .backup_parts import part_address
 from .project_restorer import RestoreResult
 from .restore_service import RestoreRequest
 from .uploader import UploadReport, UploadTask
 
 
 class BackupWorker:
-    """Starts the process on first use, and again if it has died."""
+    """Starts the process on first use, and again if it has died. It writes to the part of `shard`."""
 
-    def __init__(self, address: str, data: Path, policy: BackupPolicy) -> None:
-        self.address = address
+    def __init__(self, address: str, shard: int, data: Path, policy: BackupPolicy) -> None:
+        self.address = part_address(address, shard)
+        self.shard = shard
         settings = msgspec.json.encode(policy).decode()
-        self._process = WorkerProcess(f"{__package__}.backup_process", address, str(data), settings)
+        self._process = WorkerProcess(f"{__package__}.backup_process", address, str(shard), str(data), settings)
 
     @property
     def pid(self) -> int | None:
@@ -59,7 +61,7 @@ class BackupWorker:
 
     async def find_pins(self, index: BackupIndex, since: int | None) -> list[Pin]:
         """See `pins_to_restore`. Raises ShareliteError."""
-        pins: list[Pin] = await self.call("find_pins", index.workspace, index.id, since)
+        pins: list[Pin] = await self.call("find_pins", index.id, since)
         return pins
 
     async def restore_assets(self, address: str, pins: dict[Pin, Pin]) -> list[str]:

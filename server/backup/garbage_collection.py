@@ -83,8 +83,8 @@ def _remove_if_old(backup: ObjectStore, name: str, old: float) -> bool:
 
 
 def _unreferenced(backup: ObjectStore, policy: BackupPolicy, now: float) -> list[str]:
-    """Unreferenced objects, except recent ones of logs and snapshots. The objects of deleted projects, replaced logs
-    and removed assets are kept for some days."""
+    """Unreferenced objects, except recent ones of logs and snapshots. The objects of deleted and moved projects,
+    replaced logs and removed assets are kept for some days."""
     objects = list(backup.names(PROJECTS))
     indexes = [stored for stored in objects if stored.name.endswith("/project.json")]
     oldest = now - policy.days * DAY_SECONDS
@@ -93,7 +93,7 @@ def _unreferenced(backup: ObjectStore, policy: BackupPolicy, now: float) -> list
     for stored, index in zip(
         indexes, in_parallel(lambda stored: _read(backup, stored.name, BackupIndex), indexes), strict=True
     ):
-        is_kept[index.id] = index.deleted is None or stored.at >= oldest
+        is_kept[index.id] = not index.expires or stored.at >= oldest
         if is_kept[index.id]:
             referenced |= replace(index, former=retained_logs(index.former, policy, now)).object_names() | {stored.name}
     snapshots = [name for name in referenced if "/snapshots/" in name]

@@ -25,6 +25,7 @@ from msgspec.structs import replace
 from ..catalog.project_folders import COMPLETE_MARKER
 from ..common.errors import Damaged, NotFound, ShareliteError
 from ..common.names import folded, is_project_id, split_project_name
+from ..common.slots import slot_of_workspace
 from ..common.sqlite_errors import is_damage
 from ..storage.files import Files
 from ..storage.object_store import ObjectNotFound, ObjectStore, in_parallel
@@ -48,6 +49,7 @@ from .backup_layout import (
     decode,
     index_key,
 )
+from .backup_parts import ProjectCopies, all_parts, newest_index
 from .log_segments import LogRow, unpack
 from .restore_point import RestorePoint, records_up_to
 
@@ -71,6 +73,10 @@ class Unrestorable(ShareliteError):
     code = "unrestorable"
 
 
+class NotCreatedYet(Unrestorable):
+    """The requested time is before the project's first commit."""
+
+
 class RestoreResult(Struct, frozen=True):
     """The restored files of a project. `unreadable` lists the versions of snapshots that could not be read.
     `is_later`: the requested point was dropped, and this is the oldest version after it. `committed`: the time of the
@@ -89,38 +95,39 @@ def no_progress(what: str | None, steps: int) -> None: ...
 
 
 def all_projects(backup: ObjectStore) -> list[BackupIndex]:
-    """All projects in the backup, sorted by name. Lists the objects of the storage."""
+    """All projects in one part of the backup, sorted by name. Lists the objects of the storage."""
     return sorted(_read_indexes(backup), key=lambda each: (each.label, -each.at))
 
 
-def _read_indexes(backup: ObjectStore) -> Iterator[BackupIndex]:
-    names = (each.name for each in backup.names(PROJECTS) if each.name.endswith("/project.json"))
+def _read_indexes(backup: ObjectStore, slot: str = "") -> Iterator[BackupIndex]:
+    names = (each.name for each in backup.names(PROJECTS + slot) if each.name.endswith("/project.json"))
     return in_parallel(lambda name: decode(backup.get(name), BackupIndex, name), names)
 
 
 def find_project(backup: ObjectStore, project: str) -> BackupIndex:
-    """Find a project by ID, name or `workspace/name`. Among deleted projects with the same name, returns the most
-    recent.
+    """Find the newest copy of a project in any part, by ID, name or `workspace/name`. Among deleted projects with the
+    same name, returns the most recent.
 
     Raises NotFound, and Unrestorable if several existing projects have this name.
     """
     if is_project_id(project):
-        try:
-            return decode(backup.get(index_key(project)), BackupIndex, project)
-        except ObjectNotFound:
-            pass
+        return ProjectCopies(backup, project).index
     workspace, name = split_project_name(project)
+    copies: dict[str, list[BackupIndex]] = {}
+    for part in all_parts(backup).values():
+        for index in _read_indexes(part, slot_of_workspace(workspace)):
+            copies.setdefault(index.id, []).append(index)
     matches = [
         each
-        for each in _read_indexes(backup)
+        for each in map(newest_index, copies.values())
         if name and (each.workspace, folded(each.name)) == (workspace, folded(name))
     ]
     if not matches:
         raise NotFound("project in the backup", project)
-    existing = [f"{each.id} (version {each.version})" for each in matches if each.deleted is None]
+    existing = [f"{each.id} (version {each.version})" for each in matches if not each.expires]
     if len(existing) > 1:
         raise Unrestorable(f"the backup has several projects {project!r}; use one of their ids: {', '.join(existing)}")
-    return min(matches, key=lambda each: (each.deleted is not None, -each.at))
+    return min(matches, key=lambda each: (each.expires, -each.at))
 
 
 def fetch_rows(backup: ObjectStore, files: Files, project: str, folder: Path) -> int:
@@ -229,7 +236,7 @@ class Restorer:
                 self._progress(None, len(batch))
             version = log.position.version
             if version == 0:
-                raise Unrestorable(f"project {name!r} did not exist yet at that time")
+                raise NotCreatedYet(f"project {name!r} did not exist yet at that time")
             if point.version is not None and version < point.version:
                 raise Unrestorable(
                     f"project {name!r} has no version {point.version} in the backup; the newest is {version}"

@@ -24,13 +24,14 @@ from ..catalog.grant_registry import member_operation, new_member
 from ..catalog.project_folders import RESTORE_FOLDER
 from ..common.cancellation import uncancelled
 from ..common.errors import AlreadyExists, Conflict, NotFound, ShareliteError
-from ..common.names import CATALOG_ID, new_project_id, split_project_name, valid_project_name
+from ..common.names import CATALOG_ID, is_project_id, new_project_id, split_project_name, valid_project_name
 from ..storage.assets.asset_store import Pin, best_pins, pinned_bytes, workspace_key
 from ..storage.files import Files
 from ..storage.object_store import ObjectStore, in_parallel
 from .backed_up_assets import needed_since
 from .backup_layout import BackupIndex, StoredMember
-from .project_restorer import Progress, Restorer, RestoreResult, find_project, no_progress
+from .backup_parts import ProjectCopies
+from .project_restorer import Progress, Restorer, RestoreResult, no_progress
 from .restore_point import RestorePoint
 from .restored_catalog import looser_restored_roles
 
@@ -46,7 +47,8 @@ class RestoreRequest(Struct, frozen=True):
 
     def run(self, backup: ObjectStore, progress: Progress = no_progress) -> RestoreResult:
         """Blocks."""
-        restorer = Restorer(backup, Files(), find_project(backup, self.project), progress)
+        copies = ProjectCopies(backup, self.project)
+        restorer = Restorer(copies.objects, Files(), copies.index, progress)
         return restorer.restore(self.point, Path(self.folder), self.id, self.epoch)
 
 
@@ -90,16 +92,23 @@ class RestoreService:
 
     @uncancelled
     async def restore_as_new(
-        self, project: str, point: RestorePoint, name: str | None, by: str, with_members: bool = False
+        self,
+        project: str,
+        point: RestorePoint,
+        name: str | None,
+        by: str,
+        with_members: bool = False,
+        request: str | None = None,
     ) -> tuple[ProjectRecord, RestoreResult]:
         """Restore as a new, private project in the original's workspace, with the given name or the original one.
-        `with_members`: it gets the members that the original has now, or had when it was deleted.
+        `with_members`: it gets the members that the original has now, or had when it was deleted. Each `request`
+        creates at most one project.
 
         `project` is looked up on this server first, then in the backup. Raises AlreadyExists, Conflict, NotFound and
         Unrestorable.
         """
         projects = self._catalog.projects
-        existing = projects.by_name(*split_project_name(project))
+        existing = None if is_project_id(project) else projects.by_name(*split_project_name(project))
         index = await self.source.find(project if existing is None else existing.id)
         if index.id == CATALOG_ID:
             raise NotFound("project in the backup", project)
@@ -108,7 +117,7 @@ class RestoreService:
             raise AlreadyExists("project", name)
         id = new_project_id(index.workspace)
         async with self._restored_files(index.id, point, id) as restored:
-            settings = ProjectSettings(name, index.workspace, index.title, index.meta)
+            settings = ProjectSettings(name, index.workspace, index.title, index.meta, request=request)
 
             async def restore_assets(record: ProjectRecord) -> None:
                 nonlocal restored

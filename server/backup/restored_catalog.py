@@ -66,11 +66,8 @@ def newest_contract(newest: apsw.Connection, project: str) -> dict[str, Any] | N
     return None if document is None else dict(json.loads(document))
 
 
-def removed_webhooks(restored: apsw.Connection, newest: apsw.Connection) -> Iterator[Operation]:
-    """The operations that delete the webhooks that the newest catalog no longer has."""
-    for row in select(restored, "SELECT id FROM webhook"):
-        if not select(newest, "SELECT id FROM webhook WHERE id=?", (row["id"],)):
-            yield Operation("d", "webhook", (row["id"],), {})
+def has_webhook(catalog: apsw.Connection, webhook: str) -> bool:
+    return bool(select(catalog, "SELECT id FROM webhook WHERE id=?", (webhook,)))
 
 
 def change_catalog(files: Files, folder: Path, operations: Iterable[Operation]) -> None:

@@ -21,9 +21,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from ..catalog.project_folders import COMPLETE_MARKER
+from ..catalog.project_index import WAS_DELETED
 from ..common.errors import Damaged, ShareliteError, Unavailable
 from ..common.model import Base
 from ..common.names import CATALOG_ID, DEFAULT_WORKSPACE
+from ..common.slots import slot_of_id
 from ..common.sqlite_errors import is_damage
 from ..config import BackupPolicy
 from ..platforms import system
@@ -68,14 +70,14 @@ from .backup_layout import (
     start_seq,
     start_version,
 )
-from .backup_retention import expired_snapshots, retained_logs
+from .backup_retention import DAY, expired_snapshots, retained_logs
 from .log_segments import PAGE_BYTES, LogRow, follows, pack, segments_to_merge
 
 EPOCH = "SELECT epoch FROM identity"
 DIGEST_AT = "SELECT digest FROM entries WHERE seq=?"
 IS_LOST = "SELECT 1 FROM entries WHERE seq=? AND kind='lost'"
 FIRST = "SELECT body FROM entries WHERE seq=1 AND kind='base'"
-WAS_DELETED = "SELECT 1 FROM tombstone WHERE id=?"
+HAS_LEFT = "SELECT 1 FROM slot WHERE id=? AND state='left'"
 #: Parallel chunk uploads per project.
 CONCURRENCY = 8
 #: Chunks uploaded within this many seconds are not uploaded again, because garbage collection keeps them. The second
@@ -88,7 +90,8 @@ MAX_WRITTEN = 1_000
 
 class UploadTask(Struct, frozen=True):
     """A project to upload. `folder` holds its files. `snapshot` is the path of its newest manifest, which is protected
-    until the upload ends. With `is_shared`, other nodes write to the backup too, so it may be ahead of this node."""
+    until the upload ends. With `is_shared`, other nodes write to the backup too, so it may be ahead of this node.
+    `is_vacant`: this is the catalog of a shard without slots, which may be removed at any time."""
 
     id: str
     folder: str
@@ -103,6 +106,7 @@ class UploadTask(Struct, frozen=True):
     title: str = ""
     meta: str = "{}"
     members: tuple[StoredMember, ...] = ()
+    is_vacant: bool = False
 
 
 class UploadReport(Struct, frozen=True):
@@ -173,7 +177,7 @@ class Uploader:
             index = replace(
                 found, name=task.name, contract=task.contract, public=task.public, created=task.created, by=task.by,
                 workspace=task.workspace, title=task.title, meta=task.meta, members=task.members, deleted=None,
-                former=former,
+                moved=(found.moved or _now()) if task.is_vacant else None, former=former,
             )  # fmt: skip
             write = partial(self._write, found=found, check=check)
             if start is None:
@@ -205,24 +209,39 @@ class Uploader:
 
     def delete(self, project: str) -> None:
         """Mark a project as deleted. It can still be restored for some time."""
+        self._start_retention(project, deleted=_now())
+
+    def mark_moved(self, slot: str) -> None:
+        """Note that another shard has backed up the projects of a slot."""
+        list(in_parallel(partial(self._start_retention, moved=_now()), self._projects(slot), CONCURRENCY))
+
+    def _projects(self, slot: str = "") -> Iterator[str]:
+        for stored in self._backup.names(PROJECTS + slot):
+            project = stored.name.split("/")[1]
+            if stored.name == index_key(project) and project != CATALOG_ID:
+                yield project
+
+    def _start_retention(self, project: str, **mark: int) -> None:
+        """The retention period begins with the last write of the index, so it is marked only once."""
         try:
             index = self._read(project)
         except ObjectNotFound:
             return
-        if index.deleted is None:
-            self._write(replace(index, deleted=_now()), index)
+        if not index.expires:
+            self._write(replace(index, **mark), index)
 
     def delete_missed(self, catalog: Path) -> None:
-        """Mark all projects that this server's catalog has deleted, in case the server was killed before it reported a
-        deletion. Projects of other servers are not affected."""
-        for stored in self._backup.names(PROJECTS):
-            project = stored.name.split("/")[1]
-            if stored.name == index_key(project) and self._was_deleted(catalog, project):
+        """Mark all projects that this server's catalog has deleted or given away, in case the server was killed before
+        it reported that. Projects of other servers are not affected."""
+        for project in self._projects():
+            if self._has_row(catalog, WAS_DELETED, project):
                 self.delete(project)
+            elif self._has_row(catalog, HAS_LEFT, slot_of_id(project)):
+                self._start_retention(project, moved=_now())
 
-    def _was_deleted(self, catalog: Path, project: str) -> bool:
+    def _has_row(self, catalog: Path, sql: str, key: str) -> bool:
         with system.using(catalog), closing(self._files.data(catalog / "data.db", "read")) as rows:
-            return bool(rows.execute(WAS_DELETED, (project,)).get)
+            return bool(rows.execute(sql, (key,)).get)
 
     @contextmanager
     def _reading_log(self, folder: Path) -> Iterator[apsw.Connection]:
@@ -252,16 +271,25 @@ class Uploader:
             missing = {segment.name for segment in written.log} - {segment.name for segment in index.log}
             if all(self._backup.stat(name) is not None for name in missing):
                 index = self._write(written, index)  # write it again, so that other readers see it
+        if index.moved is not None and self._has_expired(task.id):  # garbage collection may have removed some objects
+            self._backup.delete(index_key(task.id))
+            self._written.pop(task.id, None)
+            return new
         if index.epoch == epoch:
             return index
-        if index.first != first:
+        is_vacated = task.id == CATALOG_ID and index.moved is not None  # a new shard has the number of a drained one
+        if index.first != first and not is_vacated:
             raise BackupConflict(self._backup.address, task, "is a different project in the backup")
         if epoch in {former.epoch for former in index.former}:
             raise BackupConflict(self._backup.address, task, "has a later log in the backup")
         marker = Path(task.folder) / COMPLETE_MARKER  # states when this log replaced the former one, perhaps long ago
         replaced = int((marker.read_text("utf-8") if marker.exists() else "") or _now())
         former = FormerLog(index.epoch, replaced, index.log, index.snapshots, index.start)
-        return replace(new, former=(*index.former, former), base=index.base)
+        return replace(new, former=(*index.former, former), base=index.base, deleted=index.deleted, moved=index.moved)
+
+    def _has_expired(self, project: str) -> bool:
+        stored = self._backup.stat(index_key(project))
+        return stored is None or stored.at * 1000 < _now() - self._policy.days * DAY
 
     def _upload_base(self, task: UploadTask, index: BackupIndex, reader: apsw.Connection) -> BackupIndex:
         """Upload the imported file on which the log is based, if there is one."""
@@ -405,7 +433,8 @@ class Uploader:
             stored = self._read(index.id)
         except ObjectNotFound:
             stored = found
-        if _is_ahead(stored, index) or (stored.deleted is not None and found.deleted is None):
+        was_given_up = stored.expires and not found.expires and not index.expires
+        if _is_ahead(stored, index) or was_given_up:
             self._written.pop(index.id, None)
             raise BackupIndexChanged(index.label)
         check()

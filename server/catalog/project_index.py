@@ -27,6 +27,8 @@ PageKey = tuple[int | str, str]
 SCAN_ROWS = 200
 #: The unary plus keeps SQLite from using the index of the state, which nearly all projects share.
 IS_READY = "+state='ready'"
+#: A deleted project returns if another shard is restored to an earlier time, and then moves it here.
+WAS_DELETED = "SELECT 1 FROM tombstone WHERE id=?1 AND NOT EXISTS (SELECT 1 FROM project WHERE id=?1)"
 
 
 class ProjectSelection(Struct, frozen=True):
@@ -120,7 +122,7 @@ class ProjectIndex:
 
     def was_deleted(self, project: str) -> bool:
         """Whether this catalog has deleted a project, as opposed to not knowing it yet. Ids are never reused."""
-        return bool(self._rows.select("SELECT id FROM tombstone WHERE id=?", project))
+        return bool(self._rows.select(WAS_DELETED, project))
 
     def unfinished(self) -> list[ProjectRecord]:
         """Projects that are being created or deleted."""

@@ -12,16 +12,21 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
+from typing import Any, Literal
 from weakref import WeakSet
+
+import apsw
 
 from ..cluster.single_node import PendingReplication, ReplicationResult
 from ..common.errors import WrongShard
 from ..common.model import Change, Edit, Expectation, Key, Mutation, Operation
 from ..common.names import CATALOG_ID, is_project_id
 from ..common.slots import SLOTS, slot_of_id, slot_of_workspace
+from ..common.sql_syntax import quoted
 from ..pipeline.interfaces import Replicator
+from ..schema.contract import Contract
 from ..sync.log.log_entry import LogEntry, LogRecord
 from ..sync.log.project_log import ProjectLog
 from .catalog_records import SlotRecord
@@ -44,11 +49,33 @@ SLOT_TABLES: Mapping[str, Callable[[str], str]] = {
 #: The tag of the catalog's commits that bring or remove the rows of a moving slot. They create and delete nothing.
 MOVE_TAG = "move"
 MOVE_USER = "sharelite"
+#: An operation as plain values: kind, table, key and cells.
+RowChange = tuple[Literal["i", "u", "d", "s"], str, tuple[Any, ...], dict[str, Any]]
 
 
 def slot_of_row(table: str, key: Key) -> str | None:
     """None for a row that belongs to the whole shard."""
     return SLOT_TABLES[table](str(key[0])) if table in SLOT_TABLES else None
+
+
+def read_slot_rows(
+    catalog: apsw.Connection, contract: Contract, slots: Collection[str], op: Literal["s", "d"]
+) -> Iterator[RowChange]:
+    """The rows of slots, in an order in which they can be committed. `s` inserts them. `d` deletes them, except for
+    tombstones, which a node or a backup that has missed a deletion still needs. Blocks."""
+    names: Any = catalog.execute("SELECT name FROM workspace")
+    workspaces = [(name, name) for (name,) in names if slot_of_workspace(name) in slots]
+    ids = [(slot, slot + "g") for slot in slots]
+    tables = list(SLOT_TABLES)
+    for table in tables if op == "s" else [name for name in reversed(tables) if name != "tombstone"]:
+        key = contract.tables[table].key
+        sql = f"SELECT * FROM {quoted(table)} WHERE {quoted(key[0])} BETWEEN ? AND ?"
+        for bounds in workspaces if SLOT_TABLES[table] is slot_of_workspace else ids:
+            cursor = catalog.execute(sql, bounds)
+            for values in cursor:
+                row = {column: value for (column, _), value in zip(cursor.get_description(), values, strict=True)}
+                row_key = tuple([row.pop(column) for column in key])
+                yield op, table, row_key, {} if op == "d" else row
 
 
 class SlotRegistry:

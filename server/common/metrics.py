@@ -8,7 +8,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, Counter, Gauge, Histogram, generate_latest
+from prometheus_client import (
+    CONTENT_TYPE_LATEST,
+    CollectorRegistry,
+    Counter,
+    Gauge,
+    Histogram,
+    ProcessCollector,
+    generate_latest,
+)
 
 CONTENT_TYPE = CONTENT_TYPE_LATEST
 LATENCY_BUCKETS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0)
@@ -17,8 +25,9 @@ LATENCY_BUCKETS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0,
 class Metrics:
     """All metrics of one server."""
 
-    def __init__(self) -> None:
+    def __init__(self, is_shard: bool = False) -> None:
         self._registry = registry = CollectorRegistry()
+        ProcessCollector("sharelite", registry=registry)  # only on Linux
         self.requests = Counter(
             "sharelite_requests", "HTTP requests answered", ("method", "route", "status"), registry=registry
         )
@@ -59,6 +68,14 @@ class Metrics:
         )
         self.asset_bytes_received = asset_bytes.labels("received")
         self.asset_bytes_sent = asset_bytes.labels("sent")
+        on_shards = registry if is_shard else None
+        self.misdirected = Counter(
+            "sharelite_shard_misdirected", "Requests refused with 421: another shard has the slot", registry=on_shards
+        )
+        self._moved_slots = Counter("sharelite_shard_moved_slots", "Slots that have moved here", registry=on_shards)
+        self._moved_bytes = Counter(
+            "sharelite_shard_moved_bytes", "Bytes of the projects that have moved here", registry=on_shards
+        )
         self._gauges: dict[str, Gauge] = {}
         self.committed = self.mutations.labels("committed")
         self.no_ops = self.mutations.labels("no_op")
@@ -73,6 +90,20 @@ class Metrics:
             "differing_projects": ("Projects whose rows differ from those of the cluster", differing),
         }
         self._set("cluster", gauges)
+
+    def set_shard(self, number: int, owned: int, arriving: int, leaving: int) -> None:
+        """Set the metrics of this shard."""
+        gauges = {
+            "number": ("Number of the shard that this server belongs to", number),
+            "owned_slots": ("Slots that this shard serves", owned),
+            "arriving_slots": ("Slots that are moving to this shard", arriving),
+            "leaving_slots": ("Slots that this shard has given up, and whose files it still has", leaving),
+        }
+        self._set("shard", gauges)
+
+    def count_move(self, slots: int, size: int) -> None:
+        self._moved_slots.inc(slots)
+        self._moved_bytes.inc(size)
 
     def _set(self, prefix: str, gauges: Mapping[str, tuple[str, float]]) -> None:
         for name, (text, value) in gauges.items():

@@ -6,10 +6,12 @@ import hashlib
 import re
 from collections.abc import Iterable
 from itertools import groupby
+from pathlib import Path
 
 from .errors import BadRequest
 
 SLOTS = tuple(f"{number:02x}" for number in range(256))
+SHARDS_FOLDER = "shards"
 RANGE = re.compile(r"([0-9a-f]{2})(?:-([0-9a-f]{2}))?")
 
 
@@ -38,3 +40,8 @@ def format_slots(slots: Iterable[str]) -> str:
     runs = groupby(enumerate(sorted(slots)), key=lambda item: int(item[1], 16) - item[0])
     ranges = [[slot for _, slot in run] for _, run in runs]
     return ",".join(run[0] if len(run) == 1 else f"{run[0]}-{run[-1]}" for run in ranges)
+
+
+def shard_folder(data: Path, shard: int) -> Path:
+    """The data directory of a shard of `serve --shards`."""
+    return data / SHARDS_FOLDER / str(shard) if shard else data

@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
+import secrets
+from collections import Counter
+from typing import ClassVar
+
 from msgspec import Struct
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from ..access.auth import Identity
 from ..backup.restore_point import RestorePoint
 from ..catalog.project_index import PageRequest, ProjectSelection
 from ..common.errors import ShareliteError, Unavailable
+from ..common.names import is_project_id, split_project_name
+from ..common.slots import slot_of_id, slot_of_workspace
 from ..replication.node import ClusterStatus, Node
 from ..shards.shard_admin import ShardAdmin
+from ..shards.shard_client import ShardMessage
 from .permissions import ServerAction, is_allowed, require_action
 from .services import Backup, Services
 
@@ -65,6 +72,29 @@ class RestoredProject(Struct, omit_defaults=True):
     version: int
     replaced: bool
     incomplete_assets: tuple[str, ...] = ()
+
+
+class RestoreProject(ShardMessage[RestoredProject], frozen=True):
+    """To the owner of a project's slot. `project`: id, name or `workspace/name`. `request` keeps a repeated message
+    from creating a second project."""
+
+    needs_leader: ClassVar[bool] = True
+    seconds: ClassVar[float] = 86_400.0
+
+    project: str
+    point: RestorePoint
+    by: str
+    replace: bool = False
+    old_access: bool = False
+    name: str | None = None
+    with_members: bool = False
+    request: str | None = None
+
+    @property
+    def slot(self) -> str:
+        if is_project_id(self.project):
+            return slot_of_id(self.project)
+        return slot_of_workspace(split_project_name(self.project)[0])
 
 
 class OperatorAccess:
@@ -125,16 +155,22 @@ class OperatorAccess:
         self, project: str, point: RestorePoint, name: str | None, with_members: bool
     ) -> RestoredProject:
         """`project`: id, name or `workspace/name` in the backup."""
-        restores = self._backup().restores
-        record, done = await restores.restore_as_new(project, point, name, self._identity.user, with_members)
-        return RestoredProject(record.id, record.workspace, record.label, done.version, False, done.incomplete_assets)
+        user = self._identity.user
+        return await self._restore(RestoreProject(project, point, user, name=name, with_members=with_members))
 
     async def restore_in_place(self, project: str, point: RestorePoint, old_access: bool) -> RestoredProject:
         """`project`: id or name."""
-        restores = self._backup().restores
-        record = self._services.catalog.projects.resolve(project)
-        done = await restores.restore_in_place(record, point, old_access)
-        return RestoredProject(record.id, record.workspace, record.label, done.version, True, done.incomplete_assets)
+        user = self._identity.user
+        return await self._restore(RestoreProject(project, point, user, replace=True, old_access=old_access))
+
+    async def _restore(self, message: RestoreProject) -> RestoredProject:
+        self._backup()
+        services = self._services
+        if services.catalog.slots.owns(message.slot):
+            return await restore_here(services, message)
+        await services.shards.slot_map.refresh()
+        owner = await services.shards.slot_map.find(message.slot)
+        return await services.shards.request(owner, replace(message, request=secrets.token_hex(16)))
 
     def _backup(self) -> Backup:
         """Raises NoBackup."""
@@ -171,10 +207,30 @@ class OperatorAccess:
         metrics = services.metrics
         metrics.set_projects(services.catalog.counts())
         services.node.update_metrics(metrics)
+        if services.shards.table is not None:
+            slots = Counter(record.state for record in services.catalog.slots.records.values())
+            metrics.set_shard(services.shards.me, slots["owned"], slots["arriving"], slots["leaving"])
         if services.backup is not None:
             progress = _progress(services.backup)
             metrics.set_backup(progress.behind_seconds, progress.waiting, progress.failing)
         return metrics.render()
+
+
+async def restore_here(services: Services, message: RestoreProject) -> RestoredProject:
+    """Raises WrongShard, NoBackup, and the errors of `RestoreService`."""
+    services.catalog.slots.require(message.slot)
+    if services.backup is None:
+        raise NoBackup
+    restores = services.backup.restores
+    if message.replace:
+        record = services.catalog.projects.resolve(message.project)
+        done = await restores.restore_in_place(record, message.point, message.old_access)
+    else:
+        record, done = await restores.restore_as_new(
+            message.project, message.point, message.name, message.by, message.with_members, message.request
+        )
+    label = record.label
+    return RestoredProject(record.id, record.workspace, label, done.version, message.replace, done.incomplete_assets)
 
 
 def _progress(backup: Backup) -> BackupProgress:

@@ -117,8 +117,8 @@ class FolderStore:
         self._remove_incomplete()
         start = self._folder / prefix.rpartition("/")[0]
         for folder, folders, files in os.walk(start, onerror=self._on_walk_error):
-            folders[:] = sorted(each for each in folders if each != UNFINISHED)
             parent = "".join(f"{part}/" for part in Path(folder).relative_to(self._folder).parts)
+            folders[:] = sorted(each for each in folders if each != UNFINISHED and (parent + each).startswith(prefix))
             for name in sorted(parent + file for file in files):
                 # Other names are not objects: .DS_Store of macOS, the locks of Windows.
                 if name.startswith(prefix) and NAME.match(name) and (found := self.stat(name)) is not None:

@@ -22,6 +22,7 @@ from sharelite.backup import backup_scheduler
 from sharelite.backup.backup_layout import BackupIndex, encode, index_key
 from sharelite.backup.project_restorer import Unrestorable, find_project
 from sharelite.catalog.project_lifecycle import GRACE_SECONDS
+from sharelite.common.names import DEFAULT_WORKSPACE, new_project_id
 from sharelite.config import BackupPolicy, SnapshotPolicy
 from sharelite.storage.folder_store import open_store
 from tests.http.test_merge import fork, merge, request_merge
@@ -285,12 +286,13 @@ def test_the_state_of_the_backup_is_paged(server: ServerThread, monkeypatch: pyt
 
 def test_an_ambiguous_name_in_the_backup_is_rejected(tmp_path: Path) -> None:  # A3
     backup = open_store(str(tmp_path))
-    for id, deleted in (("a", None), ("b", 1), ("c", None)):
+    a, b, c = (new_project_id(DEFAULT_WORKSPACE) for _ in range(3))
+    for id, deleted in ((a, None), (b, 1), (c, None)):
         backup.put(index_key(id), encode(BackupIndex(1, id, "Plan", "e", deleted=deleted)))
-    with pytest.raises(Unrestorable, match=r"use one of their ids: . \(version 0\), . \(version 0\)$"):
+    with pytest.raises(Unrestorable, match=r"use one of their ids: \w+ \(version 0\), \w+ \(version 0\)$"):
         find_project(backup, "Plan")
-    backup.delete(index_key("c"))
-    assert find_project(backup, "Plan").id == "a"
+    backup.delete(index_key(c))
+    assert find_project(backup, "Plan").id == a
 
 
 def test_an_unacknowledged_mutation_is_applied_once_after_a_restore(server: ServerThread) -> None:  # A4

@@ -9,7 +9,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from ...common.errors import BadRequest, Conflict, Misrouted, Unauthenticated
+from ...common.errors import BadRequest, Conflict, Misrouted, Unauthenticated, WrongShard
 from ...shards.request_slots import slot_of_request
 from ...shards.router_trust import CLIENT_HEADER, verify_client
 from ...shards.shard_client import MAX_MESSAGE_BYTES, MESSAGES_PATH, SIGNATURE_HEADER, signed_digest
@@ -35,7 +35,9 @@ class ShardGate:
             if method == "POST" and path.startswith(MESSAGES_PATH):
                 app = await self._answer(Request(scope, receive), path.removeprefix(MESSAGES_PATH))
             elif (slot := slot_of_request(method, path)) is not None:
-                server.catalog.slots.require(slot)
+                if not server.catalog.slots.owns(slot):
+                    server.services.metrics.misdirected.inc()
+                    raise WrongShard(slot)
             elif b"shard=" in scope["query_string"]:
                 self._check_number(QueryParams(scope["query_string"]).get("shard"))
         await app(scope, receive, send)

@@ -17,17 +17,22 @@ from ...api.http.backend import Backend
 from ...app import create_app
 from ...backup.backed_up_assets import pins_to_restore, restore_assets
 from ...backup.backup_layout import BackupIndex
+from ...backup.backup_parts import ProjectCopies, whole_backup
 from ...backup.project_restorer import Progress, RestoreResult, find_project
-from ...backup.restore_all import RestoreOutcome, restore_everything
+from ...backup.restore_all import OneShard, RestoreOutcome, restore_everything
 from ...backup.restore_point import RestorePoint
 from ...backup.restore_service import RestoreRequest, RestoreService
 from ...common.names import with_workspace
+from ...shards.shard_client import ShardClient
+from ...shards.shard_table import ShardTable
+from ...shards.slot_map import FetchSlots, SlotMap
 from ...storage.assets.asset_store import AssetStore, Pin
 from ...storage.directory_lock import DirectoryLock
 from ...storage.files import Files
 from ...storage.folder_store import open_store
 from ..progress import progress_callback
 from ..remote_server import DEFAULT_URL, RemoteServer
+from ..supervisor.shard_folders import ShardFolders
 
 
 class Timestamp(click.ParamType[int]):
@@ -58,6 +63,12 @@ class Timestamp(click.ParamType[int]):
     show_default="DATA/assets",
     help="Where the server on DATA stores the files of projects, as for `sharelite serve`. A cluster needs it.",
 )
+@click.option("--shard", type=click.IntRange(0, 255), help="Restore only this shard into DATA. Needs --assets.")
+@click.option(
+    "--shard-table",
+    type=click.Path(path_type=Path, dir_okay=False, exists=True),
+    help="With --shard: the shard table. The other shards are asked which slots they own now.",
+)
 @click.option("--project", help="Restore only this project (id, name or workspace/name).")
 @click.option("--version", type=click.IntRange(1), help="The version to restore. Default: the newest.")
 @click.option("--at", type=Timestamp(), help="The time to restore, e.g. '2026-12-18 09:30' (local time).")
@@ -82,6 +93,8 @@ def restore(
     data: Path | None,
     address: str | None,
     assets: str | None,
+    shard: int | None,
+    shard_table: Path | None,
     project: str | None,
     version: int | None,
     at: int | None,
@@ -101,11 +114,15 @@ def restore(
     Revoked access does not return unless you ask for it: members, links and public access stay as they were last,
     and a project that is restored as a new one is private.
 
+    If the backup has shards, DATA gets all of them, for `sharelite serve DATA --shards N`, or only one --shard. Each
+    slot stays with its newest owner, also with --at. To restore a project of any shard, use --url.
+
     \b
     Examples:
       sharelite restore data --backup 's3://backups/sharelite?region=eu-central-1'
       sharelite restore data --backup backups --at '2026-12-18 09:30'
       sharelite restore data --backup backups --project acme/plan --as 'plan of yesterday' --at 2026-12-17T18:00
+      sharelite restore data --backup backups --shard 1 --shard-table shards.toml --assets /mnt/assets
       sharelite restore --url http://127.0.0.1:8080 --project plan --version 41 --replace
     """
     if version is not None and at is not None:
@@ -118,6 +135,8 @@ def restore(
         raise click.UsageError("a replaced project keeps its members: omit --with-members")
     if old_access and not replace and (project is not None or at is None):
         raise click.UsageError("--old-access needs --replace, or --at and no --project")
+    if (shard is not None or shard_table is not None) and (None in (shard, shard_table, assets) or project is not None):
+        raise click.UsageError("to restore a shard, give --shard, --shard-table and --assets, and no --project")
     point = RestorePoint(version, at)
     if data is None:
         body = {
@@ -139,15 +158,34 @@ def restore(
         return
     if address is None:
         raise click.UsageError("missing option --backup: the backup to restore from")
+    only = None if shard is None or shard_table is None else asyncio.run(_ask_other_shards(shard, shard_table))
     with progress_callback() as progress:
         if project is None:
             with DirectoryLock(data):
                 store = None if assets is None else open_store(assets)
-                done = restore_everything(open_store(address), Files(), data, at, progress, old_access, store)
+                done = restore_everything(open_store(address), Files(), data, at, progress, old_access, store, only)
         else:
             options = RestoreOptions(name, replace, with_members, old_access, assets)
             done = [asyncio.run(_restore_project(data, address, project, point, options, progress))]
-    _print_report(data, assets, done)
+    command = f"sharelite serve {data}" + ("" if assets is None else f" --assets '{assets}'")
+    if only is not None:
+        command += f" --shard {shard} --shard-table {shard_table}"
+    elif last := ShardFolders(data).existing()[-1]:
+        command += f" --shards {last + 1}"
+    _print_report(command, done)
+
+
+async def _ask_other_shards(shard: int, path: Path) -> OneShard:
+    table = ShardTable(path)
+    client = ShardClient(table)
+    slot_map = SlotMap(lambda: table.addresses.keys() - {shard}, lambda other: client.request(other, FetchSlots()))
+    try:
+        await slot_map.refresh()
+    finally:
+        await client.close()
+    for other, why in slot_map.problems.items():
+        click.echo(f"shard {other} does not answer, so its slots are taken from the backup ({why})", err=True)
+    return OneShard(shard, slot_map.records)
 
 
 class RestoreOptions(NamedTuple):
@@ -172,10 +210,10 @@ class DirectSource:
         return await asyncio.to_thread(request.run, self._backup, self._progress)
 
     async def find_pins(self, index: BackupIndex, since: int | None) -> list[Pin]:
-        return await asyncio.to_thread(pins_to_restore, AssetStore(self._backup), index.workspace, index.id, since)
+        return await asyncio.to_thread(lambda: pins_to_restore(ProjectCopies(self._backup, index.id), since))
 
     async def restore_assets(self, address: str, pins: dict[Pin, Pin]) -> list[str]:
-        stores = AssetStore(self._backup), AssetStore(open_store(address))
+        stores = AssetStore(await asyncio.to_thread(whole_backup, self._backup)), AssetStore(open_store(address))
         return await asyncio.to_thread(restore_assets, *stores, pins, self._progress)
 
 
@@ -212,7 +250,8 @@ def _incomplete_assets(ids: Sequence[str]) -> str:
     return f"the backup has lost pieces of these assets; add their files again: {', '.join(ids)}"
 
 
-def _print_report(data: Path, assets: str | None, done: list[RestoreOutcome]) -> None:
+def _print_report(command: str, done: list[RestoreOutcome]) -> None:
+    """`command` serves the restored projects."""
     out = Console(stderr=True, highlight=False, soft_wrap=True)
     for each in done:
         if each.missing:
@@ -233,7 +272,6 @@ def _print_report(data: Path, assets: str | None, done: list[RestoreOutcome]) ->
                     f"[bold yellow]{escape(each.name)}[/] has older rules, which may allow more: {roles}. {advice}"
                 )
     restored = sum(not (each.missing or each.problem) for each in done)
-    command = f"sharelite serve {data}" + ("" if assets is None else f" --assets '{assets}'")
     out.print(f"[bold]{restored}[/] of {len(done)} projects restored; next: `{escape(command)}`")
     if any(each.problem or each.incomplete_assets for each in done):
         sys.exit(1)

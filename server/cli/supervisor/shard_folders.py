@@ -10,18 +10,18 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from ...common.slots import SLOTS
+from ...common.slots import SHARDS_FOLDER, SLOTS, shard_folder
 
 
 class ShardFolders:
     def __init__(self, data: Path) -> None:
         self.data = data
-        self.root = data / "shards"
+        self.root = data / SHARDS_FOLDER
         self.table = self.root / "shards.toml"
         self.count = self.root / "count"
 
     def of(self, number: int) -> Path:
-        return self.root / str(number) if number else self.data
+        return shard_folder(self.data, number)
 
     def existing(self) -> list[int]:
         """Shard 0, and the others that have been started."""

@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 from ...assets.asset_service import AssetService
 from ...catalog.catalog_records import SlotRecord
+from ...catalog.slot_registry import RowChange
 from ...common.cancellation import uncancelled
 from ...common.errors import Conflict, ShareliteError, Unavailable
 from ...common.slots import format_slots, slot_of_id
@@ -28,7 +29,7 @@ from ..shard_client import ShardMessage
 from ..shard_links import ShardLinks
 from .project_source import ProjectSource, ProjectState
 from .slot_replicas import reason
-from .slot_rows import RowChange, RowSnapshot, changes_in
+from .slot_rows import RowSnapshot, changes_in
 
 logger = logging.getLogger(__name__)
 PAGE_PROJECTS = 32

@@ -86,6 +86,8 @@ class MoveTarget(LogFollower):
         #: Awaited with slots that have arrived, before their former owner may delete its copy. If a listener raises, it
         #: is called again later.
         self.before_release: list[Callable[[Sequence[str]], Awaitable[None]]] = []
+        #: Called with the number of slots that have arrived, and the bytes of their projects.
+        self.on_arrival: list[Callable[[int, int], None]] = []
         #: By source: the current attempt. By slot: its size at the source, and its failed attempts.
         self._transfers: dict[int, SlotTransfer] = {}
         self._sizes: dict[str, SlotSize] = {}
@@ -184,6 +186,8 @@ class MoveTarget(LogFollower):
             finally:  # the commit may have succeeded anyway
                 self.request_run(f"{RELEASE}{source}")
             logger.info("move: slots taken", extra=log)
+            for listener in self.on_arrival:
+                listener(len(slots), sum(transfer.copied.values()))
         finally:
             del self._transfers[source]
         for slot in slots:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import closing
 from pathlib import Path
 from typing import ClassVar
@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from ...catalog.catalog import Catalog
 from ...catalog.catalog_records import SlotRecord
 from ...catalog.log_follower import LogFollower, Schedule
-from ...common.errors import Unavailable
+from ...common.errors import ShareliteError, Unavailable
 from ...common.slots import format_slots
 from ...replication.node import Node
 from ..shard_client import ShardMessage
@@ -51,6 +51,8 @@ class SlotCleanup(LogFollower):
         self._nearly_gone: set[SlotRecord] = set()
         #: Why the last attempt to delete a slot has failed.
         self.problems: dict[str, str] = {}
+        #: Awaited with slots while their rows and files are still here. If a listener raises, it is called again later.
+        self.before_deletion: list[Callable[[Sequence[str]], Awaitable[None]]] = []
         shards.handle(ReleaseSlots, self._handle_release)
 
     def resume(self) -> Iterable[str]:
@@ -87,6 +89,12 @@ class SlotCleanup(LogFollower):
         names = format_slots(record.id for record in records)
         if not self._nearly_gone.issuperset(records):
             logger.info("move: deleting the former copy", extra={"slots": names})
+        try:
+            for listener in self.before_deletion:
+                await listener([record.id for record in records])
+        except ShareliteError as problem:
+            self.problems |= {record.id: reason(problem) for record in records}
+            raise
         nodes = [self._node.links.me, *await self._node.other_nodes()]
         requests = [
             self._node.links.request(node, DiscardSlots(records), CONNECT_SECONDS, NODE_SECONDS) for node in nodes

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable
 from itertools import islice
 from pathlib import Path
 from typing import Any, Literal
@@ -12,17 +12,13 @@ import apsw
 import msgspec
 
 from ...catalog.catalog import Catalog
-from ...catalog.slot_registry import SLOT_TABLES, slot_of_row
+from ...catalog.slot_registry import RowChange, read_slot_rows, slot_of_row
 from ...common.model import EncodedCommit, Operation
-from ...common.slots import slot_of_workspace
-from ...common.sql_syntax import quoted
 from ...sync.log.apply_changes import POSITION
 from ...sync.wire_format import decode_commit
 
 #: Rows in one commit of the catalog. Other writes to it wait meanwhile.
 PAGE_ROWS = 200
-#: An operation as plain values: kind, table, key and cells.
-RowChange = tuple[Literal["i", "u", "d", "s"], str, tuple[Any, ...], dict[str, Any]]
 _decode_page = msgspec.msgpack.Decoder(list[RowChange]).decode
 
 
@@ -37,18 +33,16 @@ class RowSnapshot:
 
     @staticmethod
     async def take(catalog: Catalog, slots: Collection[str], folder: Path, op: Literal["s", "d"]) -> RowSnapshot:
-        """`s` inserts the rows. `d` deletes them, except for tombstones, which a node or a backup that has missed a
-        deletion still needs. Raises Unavailable."""
+        """`op`: see `read_slot_rows`. Raises Unavailable."""
         assert catalog.own is not None, "the catalog is loaded before the services start"
-        tables = list(SLOT_TABLES) if op == "s" else [name for name in reversed(SLOT_TABLES) if name != "tombstone"]
-        keys = {name: catalog.own.contract.tables[name].key for name in tables}
+        contract = catalog.own.contract
         snapshot = RowSnapshot(folder)
 
         def write(connection: apsw.Connection) -> None:
             with connection:
                 position: Any = connection.execute(POSITION).fetchone()
                 snapshot.version = int.from_bytes(position[1], "big")
-                rows = _read_rows(connection, slots, keys, op)
+                rows = read_slot_rows(connection, contract, slots, op)
                 while page := list(islice(rows, PAGE_ROWS)):
                     snapshot._sizes.append(snapshot._file.write(msgspec.msgpack.encode(page)))
             snapshot._file.seek(0)
@@ -71,22 +65,6 @@ class RowSnapshot:
 
     def close(self) -> None:
         self._file.close()
-
-
-def _read_rows(
-    connection: apsw.Connection, slots: Collection[str], keys: dict[str, tuple[str, ...]], op: Literal["s", "d"]
-) -> Iterator[RowChange]:
-    names: Any = connection.execute("SELECT name FROM workspace")
-    workspaces = [(name, name) for (name,) in names if slot_of_workspace(name) in slots]
-    ids = [(slot, slot + "g") for slot in slots]
-    for table, key in keys.items():
-        sql = f"SELECT * FROM {quoted(table)} WHERE {quoted(key[0])} BETWEEN ? AND ?"
-        for bounds in workspaces if SLOT_TABLES[table] is slot_of_workspace else ids:
-            cursor = connection.execute(sql, bounds)
-            for values in cursor:
-                row = {column: value for (column, _), value in zip(cursor.get_description(), values, strict=True)}
-                row_key = tuple([row.pop(column) for column in key])
-                yield op, table, row_key, {} if op == "d" else row
 
 
 def changes_in(commits: Iterable[EncodedCommit], slots: Collection[str]) -> tuple[int, list[RowChange]]:
