@@ -79,6 +79,8 @@ class WorkspaceAccess:
         if record is None:
             try:
                 if origin is None:
+                    if isinstance(contract, str):
+                        await self.services.contracts.fetch_if_unknown(contract)
                     record = await self._catalog.create(settings, contract, self._user)
                 elif contract != empty_contract():
                     raise BadRequest("contract: a copy has the contract of its origin; omit this member")

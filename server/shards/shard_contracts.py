@@ -32,6 +32,7 @@ from .slot_coverage import Missing, ShardProblem, SlotCoverage, find_missing
 logger = logging.getLogger(__name__)
 #: How often a shard asks shard 0 for new versions.
 POLL_SECONDS = 3.0
+FIRST_RETRY_SECONDS = 0.1
 #: How long the start of a shard waits for shard 0, and how long shard 0 waits for the others before it uses a number.
 START_SECONDS = 2.0
 RECOVER_SECONDS = 10.0
@@ -108,33 +109,43 @@ class ShardContracts:
         while it was down."""
         if self._shards.me == 0:
             return
-        has_tried = asyncio.Event()
-        self._polling = asyncio.create_task(self._poll(has_tried))
+        has_caught_up = asyncio.Event()
+        self._polling = asyncio.create_task(self._poll(has_caught_up))
         if self._catalog.slots.records:
             with suppress(TimeoutError):
-                await asyncio.wait_for(has_tried.wait(), START_SECONDS)
+                await asyncio.wait_for(has_caught_up.wait(), START_SECONDS)
 
     async def close(self) -> None:
         if self._polling is not None:
             self._polling.cancel()
             await asyncio.wait([self._polling])
 
-    async def _poll(self, has_tried: asyncio.Event) -> None:
+    async def _poll(self, has_caught_up: asyncio.Event) -> None:
+        """At first it retries quickly and quietly, because shards often start together."""
+        pause = FIRST_RETRY_SECONDS
         reported = ""
         while True:
             try:
                 if self._node.leading:
                     await self.catch_up()
-                reported = ""
             except ShareliteError as problem:
                 why = problem.details if isinstance(problem, ShardUnavailable) else str(problem)
-                if why != reported:
+                if why != reported and pause == POLL_SECONDS:
                     logger.warning("cannot copy new versions of contracts from shard 0: %s", why)
-                reported = why
+                    reported = why
             except Exception:
                 logger.exception("cannot copy new versions of contracts from shard 0")
-            has_tried.set()
-            await asyncio.sleep(POLL_SECONDS)
+            else:
+                has_caught_up.set()
+                pause = POLL_SECONDS
+                reported = ""
+            await asyncio.sleep(pause)
+            pause = min(1.5 * pause, POLL_SECONDS)
+
+    async def fetch_if_unknown(self, name: str) -> None:
+        """Ask shard 0 before a contract is reported as missing. Raises as `catch_up`."""
+        if self._shards.me != 0 and name not in self._contracts.versions:
+            await self.catch_up()
 
     async def catch_up(self, source: int = 0) -> None:
         """Copy the versions that another shard has and this one lacks, and upgrade the open projects that use them.

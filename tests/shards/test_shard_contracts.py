@@ -93,7 +93,7 @@ def test_only_the_folder_of_shard_0_makes_versions_and_no_number_is_used_twice(t
 
     (folder / "notes.schema.json").write_text(json.dumps(notes()))
     with in_process_shards(tmp_path, contracts=folder) as shards:
-        wait_for(lambda: newest(shards, 1, "notes") == (1, notes()))
+        shards.project(shards.workspace(1), contract="notes")
         shards.stop(0)
         shutil.copytree(tmp_path / "shard-0", tmp_path / "old-backup")
         restart(1, notes("ignored"))

@@ -17,7 +17,7 @@ export class ServerProcess {
   private readonly folder = mkdtempSync(join(tmpdir(), 'sharelite-'));
   private readonly data = join(this.folder, 'data');
   private readonly secret = randomBytes(32);
-  private readonly loginArgs: string[] = [];
+  private readonly extraArgs: string[] = [];
   private port = 0;
   private process: ChildProcess | undefined;
   private output = '';
@@ -32,7 +32,13 @@ export class ServerProcess {
     const keys = join(this.folder, 'keys.json');
     const key = { kid: 'main', alg: 'HS256', secret: this.secret.toString('base64url') };
     writeFileSync(keys, JSON.stringify({ keys: [key] }), { mode: 0o600 });
-    this.loginArgs.push('--keys', keys, '--personal-workspaces');
+    this.extraArgs.push('--keys', keys, '--personal-workspaces');
+    return this;
+  }
+
+  /** Runs several shards behind a router. Call it before `start`. */
+  withShards(count: number): this {
+    this.extraArgs.push('--shards', String(count));
     return this;
   }
 
@@ -51,7 +57,7 @@ export class ServerProcess {
     this.port ||= await freePort();
     this.url = `http://127.0.0.1:${this.port}`;
     const backupArgs = this.backups ? ['--backup', join(this.folder, 'kept')] : [];
-    const server = spawn(COMMAND, ['serve', this.data, '--port', String(this.port), ...backupArgs, ...this.loginArgs], {
+    const server = spawn(COMMAND, ['serve', this.data, '--port', String(this.port), ...backupArgs, ...this.extraArgs], {
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     for (const stream of [server.stdout, server.stderr])
