@@ -85,7 +85,7 @@ def test_only_the_folder_of_shard_0_makes_versions_and_no_number_is_used_twice(t
     folder = tmp_path / "contracts"
     folder.mkdir()
 
-    def restart(number: int, document: dict[str, Any]) -> None:
+    def restart(shards: InProcessShards, number: int, document: dict[str, Any]) -> None:
         if number in shards.serving:
             shards.stop(number)
         (folder / "notes.schema.json").write_text(json.dumps(document))
@@ -96,16 +96,16 @@ def test_only_the_folder_of_shard_0_makes_versions_and_no_number_is_used_twice(t
         shards.project(shards.workspace(1), contract="notes")
         shards.stop(0)
         shutil.copytree(tmp_path / "shard-0", tmp_path / "old-backup")
-        restart(1, notes("ignored"))
+        restart(shards, 1, notes("ignored"))
         assert newest(shards, 1, "notes") == (1, notes())
         shards.project(shards.workspace(1), contract="notes")
         assert "shard 0 is unavailable" in shards[1].http.put("/v1/contracts/notes", json=notes("x")).text
 
-        restart(0, notes("second"))
+        restart(shards, 0, notes("second"))
         wait_for(lambda: newest(shards, 1, "notes") == (2, notes("second")))
 
         shards.stop(0)
         shutil.rmtree(tmp_path / "shard-0")
         (tmp_path / "old-backup").rename(tmp_path / "shard-0")
-        restart(0, notes("third"))
+        restart(shards, 0, notes("third"))
         wait_for(lambda: [newest(shards, number, "notes") for number in (0, 1)] == [(3, notes("third"))] * 2)

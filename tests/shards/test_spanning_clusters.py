@@ -43,7 +43,7 @@ def shards(tmp_path: Path) -> Iterator[InProcessShards]:
             shards.stop(1)
 
 
-def test_pushes_copies_lists_and_embedded_calls_work_through_a_follower(shards: InProcessShards) -> None:  # K27 K28
+def test_pushes_copies_lists_and_embedded_calls_work_through_a_follower(shards: InProcessShards) -> None:  # K27, K28
     follower = Caller(shards[0], None)
     single = Caller(shards[1], None)
     single.do("PUT", "contracts/notes", NOTES)

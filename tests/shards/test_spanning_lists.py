@@ -68,8 +68,8 @@ def changed_slot(shards: InProcessShards, number: int, record: SlotRecord) -> It
 def test_pages_of_projects_have_the_order_of_one_server(  # K26
     shards: InProcessShards, projects: list[dict[str, Any]], sort: str
 ) -> None:
-    key = (lambda each: each["title"].casefold()) if sort.endswith("title") else (lambda each: each["created"])
-    expected = sorted(projects, key=lambda each: (key(each), each["id"]), reverse=sort.startswith("-"))
+    keys = {each["id"]: each["title"].casefold() if sort.endswith("title") else each["created"] for each in projects}
+    expected = sorted(projects, key=lambda each: (keys[each["id"]], each["id"]), reverse=sort.startswith("-"))
     for number, limit in enumerate((2, 4, 100)):
         assert all_pages(Caller(shards[number], "ada"), f"projects?sort={sort}&limit={limit}", "projects") == expected
 

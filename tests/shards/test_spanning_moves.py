@@ -13,7 +13,7 @@ from tests.support.router_thread import router_thread
 from tests.support.server_thread import TIMEOUT
 
 
-def test_the_driver_and_lists_work_through_a_router_while_a_slot_moves(tmp_path: Path) -> None:  # K26 K29
+def test_the_driver_and_lists_work_through_a_router_while_a_slot_moves(tmp_path: Path) -> None:  # K26, K29
     limits = Limits(shard_list_seconds=TIMEOUT)
     with moving_shards(tmp_path, 2, limits=limits) as shards, router_thread(shards.table) as router:
         workspace, slot = shards.workspace()
