@@ -187,12 +187,13 @@ class Rebalancer:
 
     def _check_started(self, status: ShardsStatus, moving: Plan) -> None:
         """Raises RebalanceStopped if a move was cancelled: starting it again would defeat the other operator."""
-        owner = owners(status)
+        # The target's own word, because the source may have answered before it gave a slot up.
+        owned = {(slot, shard.number) for shard in status.shards for slot in shard.slot_list}
         down = {shard.number: shard.problem for shard in status.shards if not shard.reachable}
         for target in down.keys() & self._started.values():
             raise Conflict(f"shard {target} does not answer ({down[target]})")
         ended = {slot: target for slot, target in self._started.items() if slot not in moving}
-        if cancelled := [slot for slot, target in ended.items() if owner.get(slot) != target]:
+        if cancelled := [slot for slot, target in ended.items() if (slot, target) not in owned]:
             raise RebalanceStopped(f"the move of slots {format_slots(cancelled)} was cancelled")
         self._started = {slot: target for slot, target in self._started.items() if slot in moving}
 

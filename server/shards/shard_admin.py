@@ -16,6 +16,8 @@ from .shard_status import NO_SLOTS, ShardsStatus, UnfinishedMove, owners, summar
 from .shard_table import ShardTable
 from .slot_moves import CancelMoves, ClaimAllSlots, FetchMoves, ReceiveSlots
 
+MAX_SURVEYS = 8
+
 
 class AskShard(Protocol):
     """`ShardLinks.request` or `ShardClient.request`."""
@@ -31,9 +33,14 @@ class ShardAdmin:
         self._ask = ask
 
     async def status(self) -> ShardsStatus:
-        status = await self._survey()
-        if not status.consistent and all(shard.reachable for shard in status.shards):
-            return await self._survey()  # a slot may have changed its owner between the answers of two shards
+        """A slot that moves between the answers of two shards seems to have two owners. Unlike a real problem, that
+        does not recur, so the shards are asked until they say the same twice."""
+        problems: list[str] = []
+        for _ in range(MAX_SURVEYS):
+            status = await self._survey()
+            if status.consistent or status.problems == problems or not all(each.reachable for each in status.shards):
+                break
+            problems = status.problems
         return status
 
     async def _survey(self) -> ShardsStatus:

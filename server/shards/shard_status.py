@@ -34,6 +34,10 @@ class ShardState(Struct, frozen=True):
     connections: int
     problem: str | None
 
+    @property
+    def slot_list(self) -> list[str]:
+        return parse_slots(self.slots) if self.slots else []
+
 
 class UnfinishedMove(Struct, frozen=True):
     """Slots on their way from one shard to another. `problem`: why the last attempt failed; it is repeated."""
@@ -63,7 +67,7 @@ class ShardsStatus(Struct, frozen=True):
 
 def owners(status: ShardsStatus) -> dict[str, int]:
     """The shard of each slot that one serves."""
-    return {slot: shard.number for shard in status.shards if shard.slots for slot in parse_slots(shard.slots)}
+    return {slot: shard.number for shard in status.shards for slot in shard.slot_list}
 
 
 def targets(status: ShardsStatus) -> dict[str, int]:

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
 from collections.abc import Mapping
 from itertools import combinations
+from pathlib import Path
 from random import Random
+from typing import Any
 
 import pytest
 from hypothesis import given
@@ -15,8 +18,12 @@ from sharelite.catalog.catalog_records import SlotRecord, SlotState
 from sharelite.common.errors import BadRequest, Conflict
 from sharelite.common.slots import SLOTS, format_slots, parse_slots
 from sharelite.shards.rebalancing import even_spread, plan_moves, without_slots
+from sharelite.shards.shard_admin import ShardAdmin
+from sharelite.shards.shard_client import ShardMessage
 from sharelite.shards.shard_reports import ShardReport
 from sharelite.shards.shard_status import ShardsStatus, summarize
+from sharelite.shards.shard_table import ShardTable, write_table
+from sharelite.shards.slot_moves import FetchMoves
 
 NUMBERS = st.integers(0, 7)
 KEPT = st.sets(NUMBERS, min_size=1)
@@ -116,3 +123,18 @@ def test_the_status_explains_slots_without_one_owner(
 
 def test_a_slot_between_two_shards_is_no_problem() -> None:
     assert status_of(GAVE_UP, records("80-ff", "arriving", 2, 0)).problems == []
+
+
+def test_slots_that_move_between_two_answers_are_no_problem(tmp_path: Path) -> None:
+    write_table(tmp_path / "shards.toml", {0: ["http://a"], 1: ["http://b"]})
+    table = ShardTable(tmp_path / "shards.toml")
+    # Twice, the source answers just before it gives up a slot, and the target just after it has taken it.
+    answers = {0: iter(["00-ff", "00-fe", "00-fd"]), 1: iter(["ff", "fe-ff", "fe-ff"])}
+
+    async def ask(shard: int, message: ShardMessage[Any]) -> Any:
+        if isinstance(message, FetchMoves):
+            return []
+        owned = {record.id: record for record in records(next(answers[shard]), generation=shard + 1)}
+        return ShardReport({number: list(urls) for number, urls in table.addresses.items()}, owned, {})
+
+    assert asyncio.run(ShardAdmin(table, ask).status()).problems == []

@@ -179,6 +179,8 @@ def test_the_shards_end_with_a_killed_parent_and_keep_the_operators_moves(data: 
         wait_for(lambda: is_unlocked(data), TIMEOUT)
     with ShardedServer(data, 2) as server:
         assert server.wait_for_slots() == ["00-7f,ff", "80-fe"]
+    assert server.process and (server.process.returncode == 0 or sys.platform == "win32")
+    assert not server.logged("a shard has stopped")
 
 
 def test_fewer_shards_keep_all_projects(data: Path, projects: list[str]) -> None:  # K25
