@@ -7,7 +7,9 @@ import re
 from ..common.names import DEFAULT_WORKSPACE, ID_DIGITS, WORKSPACE_NAME
 from ..common.slots import slot_of_id, slot_of_workspace
 
-WITH_ID = re.compile(rf"/v1/(?:projects|snapshots|assets|imports)/([0-9a-f]{{{ID_DIGITS}}})(?:/|\Z)")
+#: Also part of the configuration for nginx.
+PATHS_WITH_ID = "/v1/(?:projects|snapshots|assets|imports)/"
+WITH_ID = re.compile(rf"{PATHS_WITH_ID}([0-9a-f]{{{ID_DIGITS}}})(?:/|\Z)")
 WITH_WORKSPACE = re.compile(rf"/v1/workspaces/({WORKSPACE_NAME})(?:/|\Z)")
 
 

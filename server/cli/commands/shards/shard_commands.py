@@ -24,6 +24,7 @@ from ...move_progress import move_progress
 from ...options import Duration
 from ...remote_server import RemoteServer, pass_server, server_options
 from ...text_table import print_table
+from .nginx_config import nginx_config
 from .remote_shards import RemoteShards, fetch_status
 
 NUMBER = click.IntRange(0, len(SLOTS) - 1)
@@ -198,19 +199,30 @@ def rebalance(server: RemoteServer, without: tuple[int, ...], expected: int | No
 
 @shards.command()
 @click.argument("numbers", metavar="SHARD...", type=NUMBER, nargs=-1, required=True)
+@click.option("--check", is_flag=True, help="Move nothing, and fail unless the shards are empty already.")
 @move_options
-def drain(server: RemoteServer, numbers: tuple[int, ...], dry_run: bool, wait: int) -> None:
+def drain(server: RemoteServer, numbers: tuple[int, ...], check: bool, dry_run: bool, wait: int) -> None:
     """Move all slots of a shard to the others, so that you can remove it.
 
     People can edit meanwhile. If you interrupt the command, the moves that have begun continue; run it again for the
     rest. Shard 0 can be drained, but it must keep running, because it numbers the versions of contracts.
     """
-    _reach(server, without_slots(numbers), dry_run, wait)
+    if check:
+        _require_empty(fetch_status(server), numbers)
+    else:
+        _reach(server, without_slots(numbers), dry_run, wait)
     for number in () if dry_run else sorted(set(numbers)):
         if number == 0:
             click.echo("Shard 0 is empty. Keep it running and in the table: it numbers the versions of contracts.")
         else:
             click.echo(f"Shard {number} is empty, and safe to remove: delete its line from the table, then stop it.")
+
+
+def _require_empty(found: ShardsStatus, numbers: tuple[int, ...]) -> None:
+    plan = without_slots(numbers)(found)
+    if slots := {*plan, *targets(found)}:
+        drain = f"sharelite shards drain {' '.join(map(str, numbers))}"
+        raise CommandFailed(f"slots {format_slots(slots)} still have to move; run `{drain}` first")
 
 
 @shards.command()
@@ -221,6 +233,30 @@ def cancel(server: RemoteServer) -> None:
     found = fetch_status(server)
     click.echo("These moves can no longer be cancelled:" if found.moves else "No slots are moving.")
     _print_moves(found)
+
+
+@shards.command()
+@click.option("--router", "routers", metavar="URL", multiple=True, required=True, help="A router; repeatable.")
+@click.option(
+    "--listen", metavar="ADDRESS", multiple=True, required=True, help="Where nginx listens, e.g. '443 ssl'; repeatable."
+)
+@click.option("--include", metavar="FILE", help="A file of yours for the server block, e.g. with the certificate.")
+@pass_server
+def nginx(server: RemoteServer, routers: tuple[str, ...], listen: tuple[str, ...], include: str | None) -> None:
+    """Print an nginx configuration that sends requests straight to their shard.
+
+    Requests without the id of a project go to the routers. So do those that reach a former owner or no shard at all,
+    so an outdated configuration only costs a hop. Generate it again after slots have moved.
+
+    \b
+    Example:
+      sharelite shards nginx --router http://10.0.0.9:8080 --listen '443 ssl' --include tls.conf >sharelite.conf
+    """
+    found = fetch_status(server)
+    directives = [f"listen {address}" for address in listen] + ([f'include "{include}"'] if include else [])
+    click.echo(nginx_config(found.shards, routers, directives), nl=False)
+    for problem in found.problems:
+        click.echo(f"Problem: {problem}", err=True)
 
 
 def _reach(server: RemoteServer, goal: Goal, dry_run: bool, wait: int) -> None:
