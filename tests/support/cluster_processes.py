@@ -39,9 +39,8 @@ class NodeProcess(RunningServer):
             self.command = [*network.inside(self.name), *self.command]
 
     def dial(self, timeout: float) -> socket.socket:
-        """Connect to the address that serves clients. Raises OSError."""
         if self._network is None:
-            return socket.create_connection(("127.0.0.1", self.port), timeout)
+            return super().dial(timeout)
         return self._network.dial(self.name, self.port, timeout)
 
     def connection(self, timeout: float = TIMEOUT) -> http.client.HTTPConnection:
@@ -57,10 +56,6 @@ class NodeProcess(RunningServer):
 
     def wait(self, seconds: float = TIMEOUT) -> None:
         self._wait_until_ready(seconds)
-
-    @property
-    def alive(self) -> bool:
-        return self.process is not None and self.process.poll() is None
 
     def stop_cleanly(self) -> bool:
         """Stop the node gracefully. Returns whether it exited with status 0."""

@@ -9,7 +9,7 @@ import random
 import secrets
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from itertools import zip_longest
 from pathlib import Path
@@ -19,9 +19,9 @@ import apsw
 from websockets.exceptions import WebSocketException
 from websockets.sync.client import connect
 
-from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_status
+from tests.support.cluster_processes import ClusterProcesses, cluster_status
 from tests.support.linearizability import INFINITE, Operation, linearizable
-from tests.support.server_process import TIMEOUT
+from tests.support.server_process import TIMEOUT, RunningServer
 from tests.support.server_thread import NOTES
 
 #: Errors after which a client resends the same bytes: the mutation was not processed, or its outcome is unknown.
@@ -40,7 +40,7 @@ class Writer(threading.Thread):
     It resends a mutation with the same id until it is answered, even after the workload stops: none stays in flight.
     """
 
-    def __init__(self, workload: Workload, seed: int) -> None:
+    def __init__(self, workload: ProjectWorkload, seed: int) -> None:
         super().__init__(name=f"writer-{seed}")
         self.workload = workload
         self.rng = random.Random(seed)
@@ -56,7 +56,7 @@ class Writer(threading.Thread):
                 self.read(f"shared-{self.rng.randrange(ROWS)}")
             else:
                 self.write()
-            self.workload.stopping.wait(PAUSE)
+            self.workload.stopping.wait(self.workload.pause)
 
     def write(self) -> None:
         self.counter += 1
@@ -73,7 +73,7 @@ class Writer(threading.Thread):
                 version = int(answer["version"])
             else:
                 assert status == 0 or answer["error"]["code"] in RETRY_CODES, answer
-                self.workload.aborted.wait(0.01)
+                self.workload.aborted.wait(max(0.01, self.workload.pause))
         returned = time.monotonic() if version is not None else INFINITE
         if version is not None:
             self.acked[self.counter] = version
@@ -98,7 +98,7 @@ class Writer(threading.Thread):
 class Listener(threading.Thread):
     """Follows the feed at one node. After a lost connection it resumes from its cursor."""
 
-    def __init__(self, workload: Workload, node_name: str) -> None:
+    def __init__(self, workload: ProjectWorkload, node_name: str) -> None:
         super().__init__(name=f"listener at {node_name}", daemon=True)
         self.workload = workload
         self.node_name = node_name
@@ -108,7 +108,7 @@ class Listener(threading.Thread):
     def run(self) -> None:
         while not self.is_done():
             try:
-                self.listen(self.workload.cluster.nodes[self.node_name])
+                self.listen(self.workload.nodes[self.node_name])
             except (OSError, WebSocketException, TimeoutError):
                 self.workload.aborted.wait(0.1)
             except KeyError:
@@ -117,7 +117,7 @@ class Listener(threading.Thread):
     def is_done(self) -> bool:
         return self.workload.aborted.is_set() or self.version == self.workload.last or bool(self.errors)
 
-    def listen(self, node: NodeProcess) -> None:
+    def listen(self, node: RunningServer) -> None:
         address = f"ws://127.0.0.1:{node.port}/v1/projects/{self.workload.project}/live"
         with connect(address, sock=node.dial(3.0), compression=None, max_size=None, open_timeout=10) as socket:
             socket.send(json.dumps({"type": "hello", "protocol": 1, "client": CLIENT, "cursor": self.version}))
@@ -136,26 +136,27 @@ class Listener(threading.Thread):
             self.version = commit["v"]
 
 
-class Workload:
-    """A project in a cluster, with its writers and listeners."""
+class ProjectWorkload:
+    """The writers and listeners of a new project of notes. They use `nodes`: those of a cluster, or routers."""
 
-    def __init__(self, cluster: ClusterProcesses, writers: int = 4, timeout: float = 20.0) -> None:
+    def __init__(
+        self, nodes: Mapping[str, RunningServer], project: str, writers: int, timeout: float, pause: float = PAUSE
+    ) -> None:
         """`timeout`: seconds until a writer gives up on a request and tries a random node again."""
-        self.cluster = cluster
+        self.nodes = nodes
         self.timeout = timeout
-        self.project = cluster.leader().create(f"story {secrets.token_hex(4)}", NOTES)
-        for node in cluster.running():
-            node.wait_for_path(f"/v1/projects/{self.project}")
+        self.pause = pause
+        self.project = project
         self.stopping = threading.Event()
         self.aborted = threading.Event()
         #: The version at which listeners are complete; set once it is known.
         self.last: int | None = None
         self.writers = [Writer(self, seed) for seed in range(writers)]
-        self.listeners = [Listener(self, name) for name in cluster.nodes]
+        self.listeners = [Listener(self, name) for name in nodes]
 
     def request(self, rng: random.Random, what: str, body: Any) -> tuple[int, Any]:
         """Send a request to a random node. Returns (0, None) if there was no response."""
-        node = rng.choice(list(self.cluster.nodes.values()))
+        node = rng.choice(list(self.nodes.values()))
         connection = node.connection(self.timeout)
         try:
             headers = {"content-type": "application/json"}
@@ -207,8 +208,8 @@ class Workload:
 
     def _check(self) -> None:
         assert not [writer.name for writer in self.writers if writer.is_alive()], "a write has no answer"
-        commits = [self.commits(node) for node in self.cluster.nodes.values()]
-        for name, found in zip(self.cluster.nodes, commits, strict=True):
+        commits = [commits_of(node, self.project) for node in self.nodes.values()]
+        for name, found in zip(self.nodes, commits, strict=True):
             differs = [pair for pair in zip_longest(commits[0], found) if pair[0] != pair[1]]
             assert not differs, f"{name} differs from the first node: {differs[:3]}"
         assert [commit["v"] for commit in commits[0]] == list(range(1, len(commits[0]) + 1))
@@ -230,32 +231,45 @@ class Workload:
         """Every listener received every version once, in order."""
         self.last = last
         for listener in self.listeners:
-            if listener.node_name in self.cluster.nodes:
+            if listener.node_name in self.nodes:
                 listener.join(TIMEOUT)
                 assert listener.version == last and not listener.errors, (
                     listener.name, listener.version, last, listener.errors,
                 )  # fmt: skip
         self.aborted.set()
 
-    def commits(self, node: NodeProcess) -> list[dict[str, Any]]:
-        found: list[dict[str, Any]] = []
-        query = f"/v1/projects/{self.project}/commits?level=strict&limit=1000&after="
-        while True:
-            status, answer = node.request("GET", f"{query}{len(found)}")
-            assert status == 200, (node.name, answer)
-            if not answer["commits"]:
-                return found
-            found += answer["commits"]
+
+class Workload(ProjectWorkload):
+    """The same for a project that it creates in a cluster."""
+
+    def __init__(self, cluster: ClusterProcesses, writers: int = 4, timeout: float = 20.0) -> None:
+        project = cluster.leader().create(f"story {secrets.token_hex(4)}", NOTES)
+        for node in cluster.running():
+            node.wait_for_path(f"/v1/projects/{project}")
+        super().__init__(cluster.nodes, project, writers, timeout)
+        self.cluster = cluster
 
     def check_files(self) -> None:
         """After a graceful stop: intact files, and the same position and digests on every node."""
-        found = {position(node.data, self.project) for node in self.cluster.nodes.values()}
+        found = {position(node.data, self.project) for node in self.nodes.values()}
         assert len(found) == 1, found
-        for node in self.cluster.nodes.values():
+        for node in self.nodes.values():
             for name in ("data.db", "log.db"):
                 connection = apsw.Connection(str(node.data / "projects" / self.project / name))
                 assert connection.pragma("integrity_check") == "ok"
                 connection.close()
+
+
+def commits_of(node: RunningServer, project: str) -> list[dict[str, Any]]:
+    found: list[dict[str, Any]] = []
+    while True:
+        status, answer = node.request(
+            "GET", f"/v1/projects/{project}/commits?level=strict&limit=1000&after={len(found)}"
+        )
+        assert status == 200, (node.url, answer)
+        if not answer["commits"]:
+            return found
+        found += answer["commits"]
 
 
 def position(data: Path, project: str) -> tuple[Any, ...]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import http.client
 import json
 import os
+import socket
 import subprocess
 import sys
 import time
@@ -58,6 +59,10 @@ class RunningServer:
         assert self.process
         return self.process.pid
 
+    @property
+    def alive(self) -> bool:
+        return self.process is not None and self.process.poll() is None
+
     def start(self) -> None:
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(
@@ -99,6 +104,10 @@ class RunningServer:
             connection.request("GET", "/readyz")
             return connection.getresponse().status == 200
         return False
+
+    def dial(self, timeout: float) -> socket.socket:
+        """Connect to the address that serves clients. Raises OSError."""
+        return socket.create_connection(("127.0.0.1", self.port), timeout)
 
     def connection(self, timeout: float = TIMEOUT) -> http.client.HTTPConnection:
         """A connection to the server; it opens on first use."""
