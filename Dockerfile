@@ -20,7 +20,7 @@ RUN apt-get update \
     && apt-get install --yes --no-install-recommends ca-certificates python3 tini \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --uid 10001 --user-group --no-log-init --home-dir /nonexistent --shell /usr/sbin/nologin sharelite \
-    && install --directory --owner sharelite --group sharelite /data /config
+    && install --directory --owner sharelite --group sharelite /data /config /assets
 COPY --from=build /opt/sharelite /opt/sharelite
 ENV PATH=/opt/sharelite/bin:$PATH LANG=C.UTF-8
 USER 10001:10001

@@ -5,7 +5,21 @@ imagePullSecrets: []
 # 1 for a single server, 3 or 5 for a cluster. It cannot be changed after the installation.
 nodes: 3
 
-# An existing Secret with `keys.json` and, for a cluster, `cluster.key`.
+# Each shard has `nodes` nodes and holds some of the workspaces. More than one needs `assets.url`. After you raise the
+# number, run `sharelite shards rebalance`; before you lower it, `sharelite shards drain`. See docs/deploy.md.
+shards: 1
+
+# With more than one shard, the Service leads to routers. They have no volumes.
+routers:
+  replicas: 2
+  # The addresses or networks of your Ingress controller. Routers take the client's address from them.
+  trustedProxies: []
+  resources:
+    requests:
+      cpu: 250m
+      memory: 256Mi
+
+# An existing Secret with `keys.json`, for a cluster also `cluster.key`, and for several shards `shards.key`.
 keysSecret: sharelite-keys
 
 # Pages of these origins may use the server, such as https://app.example.

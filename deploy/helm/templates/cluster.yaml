@@ -1,20 +1,24 @@
 {{- if gt (int .Values.nodes) 1 }}
+{{- range $shard := until (int .Values.shards) }}
+{{- $name := include "sharelite.shardName" (list $ $shard) }}
+{{- $labels := include "sharelite.shardLabels" (list $ $shard) }}
+{{- $hosts := include "sharelite.shardHosts" (list $ $shard) | splitList " " }}
+---
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}-{{ .Values.nodes }}-nodes
-  labels: {{- include "sharelite.labels" . | nindent 4 }}
+  name: {{ $name }}-{{ $.Values.nodes }}-nodes
+  labels: {{- $labels | nindent 4 }}
 data:
-  {{- range until (int .Values.nodes) }}
-  {{ $.Release.Name }}-{{ . }}.toml: |
-    cluster = "{{ printf "%s/%s" $.Release.Namespace $.Release.Name | sha256sum | trunc 32 }}"
+  {{- range until (len $hosts) }}
+  {{ $name }}-{{ . }}.toml: |
+    cluster = "{{ printf "%s/%s" $.Release.Namespace $name | sha256sum | trunc 32 }}"
     node = "node-{{ . }}"
     key_file = "/config/cluster.key"
-    {{- range until (int $.Values.nodes) }}
     {{- /* A pod has its full name in /etc/hosts, so it can listen before DNS knows its address. */}}
-    {{- $host := printf "%s-%d.%s-nodes.%s.svc.%s" $.Release.Name . $.Release.Name $.Release.Namespace $.Values.clusterDomain }}
+    {{- range $node, $host := $hosts }}
 
-    [nodes.node-{{ . }}]
+    [nodes.node-{{ $node }}]
     raft = "{{ $host }}:7400"
     peer = "{{ $host }}:7500"
     url = "http://{{ $host }}:8080"
@@ -24,10 +28,11 @@ data:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
-  labels: {{- include "sharelite.labels" . | nindent 4 }}
+  name: {{ $name }}
+  labels: {{- $labels | nindent 4 }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {{- include "sharelite.labels" . | nindent 6 }}
+    matchLabels: {{- $labels | nindent 6 }}
+{{- end }}
 {{- end }}

@@ -2,51 +2,44 @@
 {{- fail (printf "nodes: expected 1, 3 or 5, got %v" .Values.nodes) }}
 {{- end }}
 {{- $isCluster := gt (int .Values.nodes) 1 }}
+{{- $hasShards := gt (int .Values.shards) 1 }}
+{{- if or (lt (int .Values.shards) 1) (gt (int .Values.shards) 256) }}
+{{- fail (printf "shards: expected a number from 1 to 256, got %v" .Values.shards) }}
+{{- end }}
+{{- if and $hasShards (not .Values.assets.url) }}
+{{- fail "assets.url: all shards need the same bucket, because files stay in it when a workspace moves" }}
+{{- end }}
+{{- range $shard := until (int .Values.shards) }}
+{{- $name := include "sharelite.shardName" (list $ $shard) }}
+{{- $labels := include "sharelite.shardLabels" (list $ $shard) }}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
-  labels: {{- include "sharelite.labels" . | nindent 4 }}
+  name: {{ $name }}
+  labels: {{- $labels | nindent 4 }}
 spec:
-  replicas: {{ .Values.nodes }}
-  serviceName: {{ .Release.Name }}-nodes
+  replicas: {{ $.Values.nodes }}
+  serviceName: {{ $name }}-nodes
   # A new cluster starts only when all of its nodes are up.
   podManagementPolicy: Parallel
   minReadySeconds: 10
   selector:
-    matchLabels: {{- include "sharelite.labels" . | nindent 6 }}
+    matchLabels: {{- $labels | nindent 6 }}
       # Selectors are immutable, so Kubernetes rejects an upgrade that changes the number of nodes.
-      sharelite/nodes: {{ quote .Values.nodes }}
+      sharelite/nodes: {{ quote $.Values.nodes }}
   template:
     metadata:
-      labels: {{- include "sharelite.labels" . | nindent 8 }}
-        sharelite/nodes: {{ quote .Values.nodes }}
+      labels: {{- $labels | nindent 8 }}
+        sharelite/nodes: {{ quote $.Values.nodes }}
     spec:
-      serviceAccountName: {{ quote .Values.serviceAccountName }}
-      automountServiceAccountToken: false
-      enableServiceLinks: false
+      serviceAccountName: {{ quote $.Values.serviceAccountName }}
       terminationGracePeriodSeconds: 60
-      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
-      nodeSelector: {{ toJson .Values.nodeSelector }}
-      tolerations: {{ toJson .Values.tolerations }}
-      affinity:
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels: {{- include "sharelite.labels" . | nindent 20 }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
+      {{- include "sharelite.pod" $ | nindent 6 }}
+      {{- include "sharelite.spread" $labels | nindent 6 }}
       containers:
         - name: sharelite
-          image: {{ required "image: name the image, such as registry.example/sharelite:0.1.0" .Values.image | quote }}
+          {{- include "sharelite.container" $ | nindent 10 }}
           args:
             - serve
             # A folder of its own, because a volume may contain lost+found.
@@ -56,23 +49,27 @@ spec:
             {{- if $isCluster }}
             - --cluster=/nodes/$(POD_NAME).toml
             {{- end }}
-            {{- with .Values.assets.url }}
+            {{- if $hasShards }}
+            - --shard={{ $shard }}
+            - --shard-table=/shards/shards.toml
+            {{- end }}
+            {{- with $.Values.assets.url }}
             - {{ printf "--assets=%s" . | quote }}
             {{- end }}
-            {{- with .Values.backup.url }}
+            {{- with $.Values.backup.url }}
             - {{ printf "--backup=%s" . | quote }}
             {{- end }}
-            {{- range .Values.origins }}
+            {{- range $.Values.origins }}
             - {{ printf "--origin=%s" . | quote }}
             {{- end }}
-            {{- range .Values.extraArgs }}
+            {{- range $.Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
           env:
             - name: POD_NAME
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
-          {{- with .Values.backup.credentialsSecret }}
+          {{- with $.Values.backup.credentialsSecret }}
           envFrom:
             - secretRef:
                 name: {{ quote . }}
@@ -96,11 +93,7 @@ spec:
             httpGet: { path: {{ ternary "/readyz" "/healthz" $isCluster }}, port: http }
             periodSeconds: 5
             timeoutSeconds: 5
-          resources: {{ toJson .Values.resources }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
+          resources: {{ toJson $.Values.resources }}
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: tmp, mountPath: /tmp }
@@ -108,25 +101,34 @@ spec:
             {{- if $isCluster }}
             - { name: nodes, mountPath: /nodes, readOnly: true }
             {{- end }}
+            {{- if $hasShards }}
+            - { name: shards, mountPath: /shards, readOnly: true }
+            {{- end }}
       volumes:
         - name: tmp
           emptyDir: {}
         - name: keys
           secret:
-            secretName: {{ quote .Values.keysSecret }}
+            secretName: {{ quote $.Values.keysSecret }}
         {{- if $isCluster }}
         - name: nodes
           configMap:
-            name: {{ .Release.Name }}-{{ .Values.nodes }}-nodes
+            name: {{ $name }}-{{ $.Values.nodes }}-nodes
+        {{- end }}
+        {{- if $hasShards }}
+        - name: shards
+          configMap:
+            name: {{ $.Release.Name }}-shards
         {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
+        {{- with $.Values.storage.className }}
         storageClassName: {{ quote . }}
         {{- end }}
         resources:
           requests:
-            storage: {{ quote .Values.storage.size }}
+            storage: {{ quote $.Values.storage.size }}
+{{- end }}
