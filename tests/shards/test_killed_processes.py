@@ -208,6 +208,14 @@ def test_any_party_can_be_killed_at_any_step_of_a_move(tmp_path: Path, party: Pa
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("party", ["source", "target"])
+def test_a_standalone_shard_can_be_killed_at_any_step_of_a_move(tmp_path: Path, party: Party) -> None:  # K29 K30
+    with scenario(tmp_path, StandaloneShard, staying=1) as running:
+        for steps in STEPS:
+            running.move(party, steps)
+
+
+@pytest.mark.long
 def test_a_killed_router_leader_or_shard_affects_only_its_own_users(tmp_path: Path) -> None:  # K24
     with scenario(tmp_path, ClusterShard, staying=3) as running:
         for party in get_args(Party)[1:]:
