@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import signal
 import subprocess
 import sys
 import time
@@ -10,7 +12,7 @@ from contextlib import contextmanager
 from functools import partial
 from itertools import count
 from pathlib import Path
-from typing import Literal, get_args
+from typing import Literal
 
 import pytest
 
@@ -111,7 +113,8 @@ class Scenario:
             wait_for(partial(has_no_files, server, self.slot))
 
     def victims(self, party: Party) -> list[RunningServer]:
-        source, target = self.processes.shards[self.owner], self.processes.shards[1 - self.owner]
+        source = self.processes.shards[self.owner]
+        target = self.processes.shards[1 - self.owner]
         return {
             "command": [],
             "router": [self.processes.routers[1]],
@@ -146,9 +149,8 @@ class Scenario:
         with self.linearizable_project(), self.unaffected_by(victims) as unaffected:
 
             def kill() -> None:
-                for process in [victim.process for victim in victims] or [command]:
-                    assert process is not None
-                    process.kill()
+                for pid in [victim.pid for victim in victims] or [command.pid]:
+                    os.kill(pid, signal.SIGKILL)
 
             killed = self.processes.steps.at(steps, kill)
             with self.move_command() as command:
@@ -164,15 +166,6 @@ class Scenario:
                 output, _ = command.communicate(timeout=TIMEOUT)
                 assert command.returncode == 0 or party == "command", output
             self.owner = 1 - self.owner
-            self.editors.wait_for_edits()
-
-    def kill(self, victims: Sequence[RunningServer]) -> None:
-        """Kill processes and start them again, without a move."""
-        with self.linearizable_project(), self.unaffected_by(victims) as unaffected:
-            for victim in victims:
-                victim.kill()
-            self.editors.wait_for_edits(unaffected)
-            self.processes.start()
             self.editors.wait_for_edits()
 
 
@@ -193,15 +186,15 @@ def scenario(folder: Path, kind: type[StandaloneShard | ClusterShard], staying: 
             yield running
 
 
-def test_a_move_continues_after_either_shard_is_killed_in_its_pause(tmp_path: Path) -> None:  # K24 K29 K30
+def test_a_move_continues_after_either_shard_is_killed_in_its_pause(tmp_path: Path) -> None:  # K24, K29, K30
     with scenario(tmp_path, StandaloneShard, staying=1) as running:
         running.move("source", ("slots given up",))
         running.move("target", ("one project installed",))
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("party", get_args(Party))
-def test_any_party_can_be_killed_at_any_step_of_a_move(tmp_path: Path, party: Party) -> None:  # K29 K30 K33
+@pytest.mark.parametrize("party", ["command", "router", "source's leader", "target's leader"])
+def test_any_party_can_be_killed_at_any_step_of_a_move(tmp_path: Path, party: Party) -> None:  # K29, K30, K33
     with scenario(tmp_path, ClusterShard, staying=3) as running:
         for steps in STEPS:
             running.move(party, steps)
@@ -209,14 +202,15 @@ def test_any_party_can_be_killed_at_any_step_of_a_move(tmp_path: Path, party: Pa
 
 @pytest.mark.long
 @pytest.mark.parametrize("party", ["source", "target"])
-def test_a_standalone_shard_can_be_killed_at_any_step_of_a_move(tmp_path: Path, party: Party) -> None:  # K29 K30
+def test_a_standalone_shard_can_be_killed_at_any_step_of_a_move(tmp_path: Path, party: Party) -> None:  # K29, K30
     with scenario(tmp_path, StandaloneShard, staying=1) as running:
         for steps in STEPS:
             running.move(party, steps)
 
 
 @pytest.mark.long
-def test_a_killed_router_leader_or_shard_affects_only_its_own_users(tmp_path: Path) -> None:  # K24
+@pytest.mark.parametrize("party", ["source", "target"])
+def test_all_nodes_of_a_shard_can_be_killed_at_once(tmp_path: Path, party: Party) -> None:  # K24, K30
     with scenario(tmp_path, ClusterShard, staying=3) as running:
-        for party in get_args(Party)[1:]:
-            running.kill(running.victims(party))
+        for steps in (("slots given up",), ("one project installed",), ("slots taken",)):
+            running.move(party, steps)

@@ -128,7 +128,8 @@ def test_if_a_node_dies_with_a_request_only_a_read_is_sent_again(deployment: Dep
     with socket.create_server(("127.0.0.1", 0)) as node, ThreadPoolExecutor(1) as thread:
         node.settimeout(TIMEOUT)
         with nginx(deployment.config_with(node.getsockname()[1]), tmp_path) as http:
-            write, read = thread.submit(receive_and_die), thread.submit(receive_and_die)
+            write = thread.submit(receive_and_die)
+            read = thread.submit(receive_and_die)
 
             assert insert(http, project).status_code == 502
             forged = {"x-forwarded-for": "203.0.113.7", "sharelite-signature": "forged"}

@@ -70,7 +70,8 @@ class _LoggedSteps(logging.Handler):
             report(record.getMessage().removeprefix("move: "))
 
 
-answer, rename = ShardLinks.answer, Files.rename
+answer = ShardLinks.answer
+rename = Files.rename
 
 
 async def answer_and_report(links: ShardLinks, request: bytes) -> bytes:

@@ -66,7 +66,9 @@ class Editor(Writer):
         if welcome["type"] != "welcome":
             self._read(welcome)
         if self._cursor is None:
-            self._cursor, self._epoch, self._digest = welcome["version"], welcome["epoch"], welcome["digest"]
+            self._cursor = welcome["version"]
+            self._epoch = welcome["epoch"]
+            self._digest = welcome["digest"]
         assert welcome["epoch"] == self._epoch and welcome["version"] >= self._cursor, welcome
 
     def _read(self, message: dict[str, Any]) -> None:
