@@ -11,6 +11,7 @@ from sharelite.cluster.node_links import RemoteError
 from sharelite.common.errors import NotProcessed
 from sharelite.common.model import Edit, Mutation, Operation
 from sharelite.service.services import Services
+from sharelite.shards.slot_moves import ReceiveSlots
 from tests.support.moving_shards import ALONE, STEPS, MovingShards, held_at, moving_shards
 from tests.support.waiting import wait_for
 
@@ -133,13 +134,15 @@ def test_a_slot_cannot_return_while_a_node_has_its_old_files(clusters: MovingSha
     clusters.stop(0, "c")
     clusters.move(slot, 0, 2)
     with pytest.raises(RemoteError, match="has not finished an earlier move .*node c"):
-        clusters.begin_move(slot, 2, 0)
+        clusters.ask(0, ReceiveSlots((slot,), 2))
     clusters.start(0, "c")
 
 
 @pytest.mark.long
 def test_a_project_that_is_restored_during_the_copy_arrives_restored(tmp_path: Path) -> None:  # K29
-    with moving_shards(tmp_path, backup=str(tmp_path / "backup")) as shards:
+    with moving_shards(tmp_path) as shards:
+        shards.stop(0)
+        shards.start(0, backup=str(tmp_path / "backup"))
         workspace, slot = shards.workspace()
         project = shards.project(workspace)
         for note in "ab":

@@ -103,7 +103,15 @@ class MovingShards:
         return None if record is None else record.state
 
     def begin_move(self, slot: str, source: int, target: int) -> None:
-        self.ask(target, ReceiveSlots((slot,), source))
+        def is_accepted() -> bool:
+            try:
+                self.ask(target, ReceiveSlots((slot,), source))
+            except ShareliteError as problem:
+                assert problem.code == "unavailable", problem  # a leader is new
+                return False
+            return True
+
+        wait_for(is_accepted)
 
     def wait_for_moves(self, target: int) -> None:
         def is_done() -> bool:

@@ -36,7 +36,6 @@ from ...replication.node import Node
 from ..shard_contracts import ShardContracts
 from ..shard_links import ShardLinks
 from ..shard_reports import FetchShardReport, SlotSize
-from ..slot_map import FetchSlots
 from ..slot_moves import CancelMoves, FetchMoves, MoveProgress, MoveState, ReceiveSlots
 from .shard_identity import ShardIdentity
 from .slot_cleanup import ReleaseSlots, SlotCleanup, delete_rows
@@ -232,7 +231,8 @@ class MoveTarget(LogFollower):
         if source == self._shards.me or not set(message.slots) <= set(SLOTS):
             raise BadRequest("a move needs valid slots, and a source other than its target")
         await self._node.wait_for_catalog(strict=False)
-        theirs = {record.id: record for record in await self._shards.request(source, FetchSlots())}
+        report = await self._shards.request(source, FetchShardReport())  # from its leader, which is not behind
+        theirs = report.records
         wanted = []
         for slot in message.slots:
             mine = self._slots.get(slot)
@@ -251,7 +251,7 @@ class MoveTarget(LogFollower):
         former = await self._wait_until_left(wanted)
         arriving = [SlotRecord(record.id, "arriving", record.generation + 1, source) for record in wanted]
         for record in arriving:
-            self._sizes.pop(record.id, None)
+            self._sizes[record.id] = report.sizes.get(record.id, SlotSize())
             del self._failures[record.id]
         try:
             await self._slots.write(former, map(slot_operation, arriving))

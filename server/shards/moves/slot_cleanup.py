@@ -104,7 +104,8 @@ class SlotCleanup(LogFollower):
         if problems := {node: answer for node, answer in answers.items() if answer is not None}:
             if nodes[0] not in problems:
                 self._nearly_gone.update(records)
-            why = "; ".join(f"{f'node {node}: ' * bool(node)}{reason(problem)}" for node, problem in problems.items())
+            node, problem = next(iter(problems.items()))
+            why = reason(problem) if node == nodes[0] else f"waiting for node {node}: {reason(problem)}"
             self.problems |= {record.id: why for record in records}
             raise Unavailable(why)
         await catalog.slots.change(records, [replace(record, state="left", is_final=False) for record in records])
