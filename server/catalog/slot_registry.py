@@ -34,7 +34,7 @@ from .catalog_rows import CachedTable, CatalogRows, row_operation
 
 #: The tables whose rows belong to a slot, each after those that it refers to. A function finds the slot from the first
 #: column of the key.
-SLOT_TABLES: Mapping[str, Callable[[str], str]] = {
+SLOT_TABLES: dict[str, Callable[[str], str]] = {
     "workspace": slot_of_workspace,
     "asset_usage": slot_of_workspace,
     "project": slot_of_id,

@@ -115,21 +115,17 @@ class MoveTarget(LogFollower):
                 self.request_run(f"{RECEIVE if record.state == 'arriving' else RELEASE}{record.shard}")
             return None
         source = int(subject.rpartition(" ")[2])
-        records = [record for record in self._unfinished() if record.shard == source]
-        if subject.startswith(RECEIVE):
-            records = [record for record in records if record.state == "arriving"]
-            step = self._receive
-        else:
-            records = [record for record in records if record.state == "owned"]
-            step = self._release
+        state = "arriving" if subject.startswith(RECEIVE) else "owned"
+        records = [record for record in self._unfinished() if (record.shard, record.state) == (source, state)]
         try:
-            delay = await step(source, records) if records else None
+            if records:
+                await (self._receive(source, records) if state == "arriving" else self._release(source, records))
         except WrongShard:  # a record has changed: the move was cancelled
             return POLL_SECONDS
         except (ShareliteError, OSError) as problem:
             return self._retry_after(subject, records, problem)
         self._problems.pop(subject, None)
-        return delay
+        return 0.0 if records else None
 
     def _unfinished(self) -> list[SlotRecord]:
         records = self._slots.records.values()
@@ -149,7 +145,7 @@ class MoveTarget(LogFollower):
 
     # The steps
 
-    async def _receive(self, source: int, arriving: Sequence[SlotRecord]) -> float:
+    async def _receive(self, source: int, arriving: Sequence[SlotRecord]) -> None:
         """Move the next slots here."""
         records = await self._choose(source, arriving)
         slots = [record.id for record in records]
@@ -161,7 +157,7 @@ class MoveTarget(LogFollower):
             if lost:
                 logger.warning("move: cancelled, because another shard has taken the slots", extra=log)
                 await self._cancel([record for record in records if record.id in {each.id for each in lost}])
-                return 0.0
+                return
 
             logger.info("move: copying", extra=log)
             self._failures.update(slots)  # only attempts that cost something slow down the next one
@@ -191,7 +187,6 @@ class MoveTarget(LogFollower):
             del self._transfers[source]
         for slot in slots:
             del self._failures[slot]
-        return 0.0
 
     async def _choose(self, source: int, arriving: Sequence[SlotRecord]) -> Sequence[SlotRecord]:
         """Slots that may be paused come first, and those that have failed last. Slots that only seem empty are
@@ -205,7 +200,7 @@ class MoveTarget(LogFollower):
         empty = [record for record in arriving if not self._sizes[record.id].projects]
         return empty if first in empty else [first]
 
-    async def _release(self, source: int, arrived: Sequence[SlotRecord]) -> float:
+    async def _release(self, source: int, arrived: Sequence[SlotRecord]) -> None:
         """Let the former owner delete its copy. A shard that was removed from the table keeps it."""
         slots = [record.id for record in arrived]
         log = {"slots": format_slots(slots), "source": source}
@@ -218,7 +213,6 @@ class MoveTarget(LogFollower):
                 await asyncio.sleep(POLL_SECONDS)
         await self._slots.change(arrived, [replace(record, shard=None) for record in arrived])
         logger.info("move: finished", extra=log)
-        return 0.0
 
     async def _cancel(self, arriving: Sequence[SlotRecord]) -> None:
         leaving = [replace(record, state="leaving", generation=record.generation - 1) for record in arriving]

@@ -160,5 +160,6 @@ def _epoch(reader: apsw.Connection) -> str:
 
 
 def _read_log(reader: apsw.Connection, after: int) -> LogPage:
-    with reader:
-        return read_page(reader, _epoch(reader), after, PAGE_BYTES)
+    with reader:  # one transaction, because dropping history replaces entries
+        page = read_page(reader, _epoch(reader), after, PAGE_BYTES)
+    return page
