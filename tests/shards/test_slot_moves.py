@@ -104,7 +104,8 @@ def test_a_project_that_has_only_its_log_stays_so(shards: MovingShards) -> None:
 
 def test_changes_during_the_copy_arrive(shards: MovingShards) -> None:  # K29
     workspace, slot = shards.workspace()
-    kept, deleted = shards.project(workspace, name="One"), shards.project(workspace, name="Two")
+    kept = shards.project(workspace, name="One")
+    deleted = shards.project(workspace, name="Two")
     for note in "ab":
         shards.write(kept, note, "secret")
     with held_at("copied ahead") as step:
@@ -142,7 +143,8 @@ def test_dropped_history_stays_dropped(shards: MovingShards) -> None:  # K29
 
 
 def test_empty_slots_move_at_once_with_a_workspace_that_appears_meanwhile(shards: MovingShards) -> None:  # K30
-    (workspace, slot), (_, other) = shards.workspace(), shards.workspace()
+    workspace, slot = shards.workspace()
+    _, other = shards.workspace()
     shards.json("PUT", "/v1/contracts/notes", NOTES)
     with held_at("asking the source to give up") as step:
         shards.ask(1, ReceiveSlots((slot, other), 0))
@@ -262,7 +264,8 @@ def test_a_webhook_gets_every_event_and_none_for_the_move(shards: MovingShards) 
 
 def test_only_the_owner_of_a_slot_collects_its_assets(shards: MovingShards) -> None:  # K31
     workspace, slot = shards.workspace()
-    source, target = shards.serving[0, ALONE], shards.serving[1, ALONE]
+    source = shards.serving[0, ALONE]
+    target = shards.serving[1, ALONE]
     original = ProjectAssets.create(source.http, workspace)
     asset = original.add({"model.glb": b"content"})
     original.set_layer("a", asset.ref)

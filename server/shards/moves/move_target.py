@@ -190,7 +190,7 @@ class MoveTarget(LogFollower):
 
     async def _choose(self, source: int, arriving: Sequence[SlotRecord]) -> Sequence[SlotRecord]:
         """Slots that may be paused come first, and those that have failed last. Slots that only seem empty are
-        harmless in a group: it moves like a single slot, with whatever it has by then."""
+        harmless in a group: it moves like a single slot, with all that it has by then."""
         if final := [record for record in arriving if record.is_final]:
             return final
         if any(record.id not in self._sizes for record in arriving):
