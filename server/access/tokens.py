@@ -14,6 +14,7 @@ import logging
 import time
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
+from functools import lru_cache
 from itertools import permutations
 from pathlib import Path
 from typing import Any
@@ -208,11 +209,16 @@ class Keyring:
         return identity
 
 
-def _header(token: str) -> dict[str, Any]:
+def _header(token: str) -> Mapping[str, Any]:
     """The header of a token, which must not contain keys of its own."""
     if token.count(".") != 2:
         raise ValueError("not a token")
-    header = _json_object(token.split(".")[0])
+    return _parse_header(token.partition(".")[0])
+
+
+@lru_cache(maxsize=64)  # all tokens of a key have the same one
+def _parse_header(segment: str) -> Mapping[str, Any]:
+    header = _json_object(segment)
     if not header.keys() <= HEADERS:
         raise ValueError("unsupported header")
     return header

@@ -91,7 +91,7 @@ def tail(count: int, seconds: float) -> bytes:
 
 def rows(chunk: Rows) -> bytes:
     """Encode rows as the inside of a JSON array."""
-    return _encode(_plain(chunk))[1:-1]
+    return _encode(_plain(chunk))[1:-1] if chunk else b""
 
 
 def milliseconds(seconds: float) -> bytes:

@@ -210,7 +210,7 @@ class ApiRoute(Route):
             return Response(status_code=204)
         response = json_response(result, call.status)
         if self.method == "GET":  # the error would hide that a write has taken effect
-            call.server.reserve_memory(request).add(len(response.body))
+            call.server.reserve_bytes(request, len(response.body))
         if call.location:
             response.headers["location"] = call.location
         return response

@@ -13,7 +13,7 @@ from starlette.requests import Request
 from ...access.auth import ANONYMOUS_IDENTITY, Identity, rate_limit_key
 from ...common.errors import BadRequest, ProjectStopped, RateLimited, ShareliteError, Unauthenticated, Unavailable
 from ...config import Settings
-from ...processes.budget import Reservation
+from ...processes.budget import FREE_BYTES, Reservation
 from ...service.asset_access import verify_asset_url
 from ...service.download_access import SignedAccess
 from ...service.fair_share import FairShare
@@ -129,6 +129,11 @@ class Backend:
         cleanup: ExitStack = request.scope[CLEANUP]
         share: FairShare | None = request.scope.get(SHARE)
         return cleanup.enter_context(Reservation(self.catalog.memory if share is None else share.memory, client))
+
+    def reserve_bytes(self, request: Request, size: int) -> None:
+        """Reserve memory of a known size until the response has been sent. Raises Unavailable."""
+        if size > FREE_BYTES:  # less would not count
+            self.reserve_memory(request).add(size)
 
     def charge(self, request: Request, identity: Identity, requests: float) -> None:
         """Count a request of a client; an expensive one counts several times. Raises RateLimited."""

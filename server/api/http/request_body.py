@@ -116,7 +116,7 @@ async def read(request: Request, limit: int, seconds: float) -> bytes:
     server = backend(request)
     if needed > server.settings.limits.decoded_body:
         raise TooLarge("the request body, with its many values decoded,", needed, server.settings.limits.decoded_body)
-    server.reserve_memory(request).add(needed - len(raw))
+    server.reserve_bytes(request, needed - len(raw))
     return raw
 
 

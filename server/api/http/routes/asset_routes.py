@@ -186,7 +186,7 @@ async def get_asset_file(call: ProjectCall) -> Annotated[Response, BINARY]:
 def _reserve_read_size(call: ProjectCall, length: int) -> int:
     """Whole pieces need the fewest requests to a bucket. If memory is short, the download continues in small steps."""
     try:
-        call.server.reserve_memory(call.request).add(min(length, PIECE_BYTES))
+        call.server.reserve_bytes(call.request, min(length, PIECE_BYTES))
     except Unavailable:
         return FREE_BYTES // 2
     return PIECE_BYTES

@@ -90,7 +90,7 @@ async def run(call: ProjectCall, body: JsonBody[SqlRequestBody]) -> Annotated[Re
             return Stream(await prefetch_first(await call.sql.read_lines(request, stack)), NDJSON, stack)
     results = await call.sql.run(request)
     try:
-        call.server.reserve_memory(call.request).add(len(results))
+        call.server.reserve_bytes(call.request, len(results))
     except Unavailable as problem:
         raise MutationOutcomeUnknown if request.writes else problem from None
     return encoded_response(results)
@@ -113,7 +113,7 @@ async def run_in_transaction(call: ProjectCall, body: JsonBody[StatementsBody]) 
     try:
         results = await call.sql.run_in(transaction, request)
         try:
-            call.server.reserve_memory(call.request).add(len(results))
+            call.server.reserve_bytes(call.request, len(results))
         except Unavailable as problem:
             await transaction.abort(problem.why)  # its statements have run, so the client cannot repeat them
             raise
