@@ -105,7 +105,7 @@ class ProjectTexts:
             self.version = project.version
             self.unchecked = None
         if self.unchecked is None:
-            self.unchecked = deque(await project.read(partial(shared_text.all_texts, self.contract)))
+            self.unchecked = deque(await project.readers.read_once(partial(shared_text.all_texts, self.contract)))
         now = time.monotonic()
         end = project.version
         while self.version < end:

@@ -240,12 +240,12 @@ class Files:
         try:
             if create:
                 connection.reserve_bytes("main", RESERVED)
-                connection.execute(f"PRAGMA page_size={PAGE_SIZE}").fetchall()
-                connection.execute("PRAGMA auto_vacuum=NONE").fetchall()
-                connection.execute("PRAGMA journal_mode=WAL").fetchall()
+                _run_once(connection, f"PRAGMA page_size={PAGE_SIZE}")
+                _run_once(connection, "PRAGMA auto_vacuum=NONE")
+                _run_once(connection, "PRAGMA journal_mode=WAL")
             for name, value, expected in pragmas:
                 if value is not None:
-                    connection.execute(f"PRAGMA {name}={value}").fetchall()
+                    _run_once(connection, f"PRAGMA {name}={value}")
                 if (found := connection.pragma(name)) != expected:
                     raise Damaged(str(path), f"pragma {name} is {found!r}, but must be {expected!r}")
         except BaseException:
@@ -402,3 +402,8 @@ class Files:
     def sync_folder(self, path: Path) -> None:
         """Make file names in a folder durable."""
         self._syncs.sync_folder(path)
+
+
+def _run_once(connection: apsw.Connection, sql: str) -> None:
+    """Without the statement cache, in which it would take memory for as long as the project is open."""
+    connection.execute(sql, can_cache=False).fetchall()

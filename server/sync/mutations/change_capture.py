@@ -58,7 +58,7 @@ class ChangeCapture:
         """Create the triggers of a table once. Call this outside the dry run's transaction, or they are rolled back."""
         if shape.table not in self._watched:
             for trigger in (*capture_triggers(shape), *numeric_triggers(shape, self._numeric.get(shape.table, ()))):
-                self._connection.execute(trigger)
+                self._connection.execute(trigger, can_cache=False)
             self._watched.add(shape.table)
 
     def set_enabled(self, on: bool) -> None:
