@@ -186,16 +186,17 @@ class _Load:
             self.busy = {each for each in self.busy if is_recent and self._counts[each] >= BUSY_COUNT}
             self._counts.clear()
             self._period_end = now + self._period_seconds
-        tenant = _tenant(project, workspace)
+        tenant = tenant_of(project, workspace)
         self._counts[tenant] += 1
         if self._counts[tenant] >= BUSY_COUNT and project != CATALOG_ID:
             self.busy.add(tenant)
 
     def is_busy(self, project: str, workspace: str) -> bool:
-        return _tenant(project, workspace) in self.busy
+        return tenant_of(project, workspace) in self.busy
 
 
-def _tenant(project: str, workspace: str) -> tuple[str, str]:
+def tenant_of(project: str, workspace: str) -> tuple[str, str]:
+    """See `FairScheduler`."""
     if workspace == DEFAULT_WORKSPACE:
         return workspace, project
     return workspace, GUESTS if project.endswith(GUESTS) else ""

@@ -7,18 +7,24 @@ wait. Executing COMMIT as a statement releases the GIL.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 
 import apsw
 
+from ..processes.step_runner import blocking
+
 
 @contextmanager
-def transaction(connection: apsw.Connection) -> Iterator[None]:
-    """Run BEGIN IMMEDIATE, then COMMIT. After any exception, even one from COMMIT, run ROLLBACK and re-raise it."""
+def transaction(connection: apsw.Connection, is_synced: bool = False) -> Iterator[None]:
+    """Run BEGIN IMMEDIATE, then COMMIT. After any exception, even one from COMMIT, run ROLLBACK and re-raise it.
+
+    `is_synced`: COMMIT waits for the disk.
+    """
     connection.execute("BEGIN IMMEDIATE")
     try:
         yield
-        connection.execute("COMMIT")
+        with blocking() if is_synced else nullcontext():
+            connection.execute("COMMIT")
     except BaseException:
         if connection.in_transaction:
             connection.execute("ROLLBACK")

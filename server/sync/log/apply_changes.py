@@ -43,6 +43,8 @@ ADD_CONTRACT_CHANGE = """INSERT INTO "_sharelite"(version, contract_hash, names)
 CONTRACT_CHANGES = 'SELECT version, contract_hash, names FROM main."_sharelite" WHERE id>2 ORDER BY id'
 DETACH_CONTRACT_CHANGES = 'UPDATE "_sharelite" SET version=? WHERE id>2'
 CONTRACT_HASH = 'SELECT contract_hash FROM "_sharelite" WHERE id=2'
+#: `Connection.pragma` would compile it again for every batch.
+DATA_VERSION = "PRAGMA data_version"
 HAS_TABLE = "SELECT 1 FROM main.sqlite_schema WHERE name='_sharelite'"
 
 
@@ -136,11 +138,11 @@ class DatabaseWriter:
         seq, version, log_digest, rows = row
         self.position = LogPosition(int.from_bytes(seq, "big"), int.from_bytes(version, "big"), log_digest)
         self.row_digest = int.from_bytes(rows, "big")
-        self._data_version = connection.pragma("data_version")
+        self._data_version = connection.execute(DATA_VERSION).get
 
     def is_only_writer(self) -> bool:
         """Whether no other connection has committed to the database since it was opened here."""
-        return bool(self._connection.pragma("data_version") == self._data_version)
+        return bool(self._connection.execute(DATA_VERSION).get == self._data_version)
 
     @contextmanager
     def batch(self) -> Iterator[None]:

@@ -102,6 +102,7 @@ PARTS = "SELECT body FROM entries WHERE seq>? AND seq<=? ORDER BY seq"
 CHAIN_RANGE = "SELECT seq, digest, body FROM entries WHERE seq>=? AND seq<=? ORDER BY seq"
 OUTCOME_RETENTION_MS = 30 * 24 * 3600 * 1000
 PRUNE_INTERVAL = 4096
+SYNCHRONOUS_FULL = 2
 BASE = "SELECT body FROM entries WHERE seq=1 AND kind='base'"
 
 
@@ -137,8 +138,9 @@ class ProjectLog:
         self._path = path
         #: Whether several entries are being written in one transaction.
         self._in_batch = False
+        self._is_synced = connection.pragma("synchronous") >= SYNCHRONOUS_FULL
         with transaction(connection):
-            connection.execute(SCHEMA + named_versions.SCHEMA + dropped_history.SCHEMA)
+            connection.execute(SCHEMA + named_versions.SCHEMA + dropped_history.SCHEMA, can_cache=False)
             connection.execute("INSERT OR IGNORE INTO identity VALUES(1,1,?,?)", (project, epoch))
         identity: Any = connection.execute("SELECT format, project, epoch FROM identity").fetchone()
         form: int = identity[0]
@@ -231,7 +233,7 @@ class ProjectLog:
         if new[0].seq != self.position.seq + 1:
             raise Damaged(self._path, f"expected entry {self.position.seq + 1}, got {new[0].seq}")
         _, version, log_digest = self.position
-        with nullcontext() if self._in_batch else transaction(self._connection):
+        with nullcontext() if self._in_batch else transaction(self._connection, self._is_synced):
             for record in new:
                 log_digest = digests.chain(log_digest, record.body)
                 version = version if record.version is None else record.version
