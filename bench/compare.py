@@ -1,4 +1,4 @@
-"""Compares the server of this checkout with that of another commit, by processor time per operation.
+"""Compares the server of this checkout with that of another commit, by processor time or memory per operation.
 
     python -m bench.compare COMMIT [--rounds N] [workload ...]
 
@@ -33,7 +33,9 @@ from tests.support.cluster_processes import cluster_processes
 from tests.support.server_process import ROOT, RunningServer
 
 from . import common, sql
+from .hostile_workspace import write_keys
 from .raw import BlockingWebSocket, new_client, push
+from .sql_http import inserts_with_tokens
 from .throughput import PROJECTS, edit_one_by_one
 
 #: Runs one round on a project, and returns the number of operations.
@@ -46,6 +48,11 @@ EDITS = 20
 CREATE = "create"
 OPEN = "open"
 NEW_PROJECTS = 4
+#: The workload that measures the memory of such a project while a client is connected.
+MEMORY = "open-memory"
+#: The workload with 64 users who each have one insert in flight, and the inserts of each user in a round.
+TOKENS = "insert-http-token"
+INSERTS = 20
 #: The prefix that runs a workload on a cluster of three nodes.
 CLUSTER = "cluster:"
 numbers = itertools.count(1)
@@ -116,16 +123,18 @@ class Target(NamedTuple):
     nodes: Sequence[RunningServer]
 
 
-def start(stack: ExitStack, folder: Path, in_cluster: bool) -> Target:
+def start(stack: ExitStack, folder: Path, kind: str) -> Target:
     folder.mkdir()
-    if in_cluster:
+    if kind == "cluster":
         cluster = stack.enter_context(cluster_processes(folder))
         return Target(cluster.leader(), cluster.running())
-    server = stack.enter_context(RunningServer(folder / "data"))
+    data = folder / "data"
+    options = ("--keys", str(write_keys(data))) if kind == "keys" else ()
+    server = stack.enter_context(RunningServer(data, *options))
     return Target(server, [server])
 
 
-def prepare(name: str, server: RunningServer, rounds: int) -> Callable[[], int]:
+def prepare(stack: ExitStack, name: str, server: RunningServer, rounds: int) -> Callable[[], int]:
     """Create the projects of a workload. The result runs one round and returns the number of operations."""
     if name == MANY_PROJECTS:
         projects = [common.project(server, f"{name} {number}") for number in range(PROJECTS)]
@@ -134,6 +143,13 @@ def prepare(name: str, server: RunningServer, rounds: int) -> Callable[[], int]:
         return lambda: len(create_sites(server, NEW_PROJECTS))
     if name == OPEN:
         return partial(open_sites, server, iter(create_sites(server, NEW_PROJECTS * rounds)))
+    if name == MEMORY:
+        sites = create_sites(server, NEW_PROJECTS * rounds)
+        server.stop()  # or the projects would fit into memory that earlier work has freed
+        server.start()
+        return partial(stay_in_sites, stack, server, iter(sites))
+    if name == TOKENS:
+        return inserts_with_tokens(server, INSERTS)
     return partial(WORKLOADS[name], server, common.project(server, name))
 
 
@@ -149,7 +165,20 @@ def open_sites(server: RunningServer, projects: Iterator[str]) -> int:
     return NEW_PROJECTS
 
 
-def measure(run: Callable[[], int], nodes: Sequence[RunningServer]) -> float:
+def stay_in_sites(stack: ExitStack, server: RunningServer, projects: Iterator[str]) -> int:
+    for project in itertools.islice(projects, NEW_PROJECTS):
+        stack.enter_context(closing(BlockingWebSocket(server.port, project, new_client())))
+    return NEW_PROJECTS
+
+
+def measure_memory(run: Callable[[], int], nodes: Sequence[RunningServer]) -> float:
+    """KiB of resident memory that one operation adds."""
+    before = sum(common.memory_kib(node.pid) for node in nodes)
+    count = run()
+    return (sum(common.memory_kib(node.pid) for node in nodes) - before) / count
+
+
+def measure_time(run: Callable[[], int], nodes: Sequence[RunningServer]) -> float:
     """Microseconds of processor time for one operation, child processes included."""
     before = sum(common.cpu_seconds_with_children(node.pid) for node in nodes)
     count = run()
@@ -159,16 +188,18 @@ def measure(run: Callable[[], int], nodes: Sequence[RunningServer]) -> float:
 
 
 def main() -> None:
-    names = [*WORKLOADS, MANY_PROJECTS, CREATE, OPEN]
-    choices = f"{', '.join(names)}; with the prefix {CLUSTER} on three nodes"
+    anywhere = [MANY_PROJECTS, *WORKLOADS, CREATE, OPEN]
+    names = [*anywhere, TOKENS, MEMORY]
+    choices = f"{', '.join(names)}; all but the last two also with the prefix {CLUSTER} on three nodes"
     parser = argparse.ArgumentParser(prog="python -m bench.compare", description=__doc__.splitlines()[0])
     parser.add_argument("commit")
     parser.add_argument("workloads", nargs="*", metavar="workload", help=f"only these: {choices}")
     parser.add_argument("--rounds", type=int, default=21)
     options = parser.parse_intermixed_args()
-    if unknown := [name for name in options.workloads if name.removeprefix(CLUSTER) not in names]:
+    known = [*names, *(CLUSTER + name for name in anywhere)]
+    if unknown := [name for name in options.workloads if name not in known]:
         parser.error(f"unknown workload {', '.join(unknown)}; choose from {choices}")
-    table = Table("workload", f"{options.commit}, µs", "checkout, µs", "ratio", "quartiles")
+    table = Table("workload", "unit", options.commit, "checkout", "ratio", "quartiles")
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="sharelite-bench-")))
         (source := folder / "source").mkdir()
@@ -176,21 +207,20 @@ def main() -> None:
         subprocess.run(["tar", "x"], input=subprocess.check_output(archive, cwd=ROOT), cwd=source, check=True)
 
         @cache
-        def targets(in_cluster: bool) -> tuple[Target, Target]:
-            kind = "cluster" if in_cluster else "single"
+        def targets(kind: str) -> tuple[Target, Target]:
             with patch.dict(os.environ, PYTHONPATH=str(source)):
-                old = start(stack, folder / f"old-{kind}", in_cluster)
-            return old, start(stack, folder / f"new-{kind}", in_cluster)
+                old = start(stack, folder / f"old-{kind}", kind)
+            return old, start(stack, folder / f"new-{kind}", kind)
 
         for name in track(options.workloads or [*names, CLUSTER + MANY_PROJECTS], "measuring", transient=True):
             workload = name.removeprefix(CLUSTER)
-            runs = [
-                (prepare(workload, server, options.rounds + 1), nodes) for server, nodes in targets(name != workload)
-            ]
+            kind = "cluster" if name != workload else "keys" if name == TOKENS else "single"
+            measure, unit = (measure_memory, "KiB") if name == MEMORY else (measure_time, "µs")
+            runs = [(prepare(stack, workload, server, options.rounds + 1), nodes) for server, nodes in targets(kind)]
             _warm_up, *rounds = [[measure(*run) for run in runs] for _ in range(options.rounds + 1)]
             low, ratio, high = statistics.quantiles([after / before for before, after in rounds])
             medians = [f"{statistics.median(times):,.0f}" for times in zip(*rounds, strict=True)]
-            table.add_row(name, *medians, f"{ratio:.2f}", f"{low:.2f} to {high:.2f}")
+            table.add_row(name, unit, *medians, f"{ratio:.2f}", f"{low:.2f} to {high:.2f}")
     Console().print(table)
 
 

@@ -155,10 +155,15 @@ class Poster(asyncio.Protocol):
 
     transport: asyncio.Transport
 
-    def __init__(self, port: int, path: str, body: Callable[[], str]) -> None:
+    def __init__(self, port: int, path: str, body: Callable[[], str], token: str | None, limit: int | None) -> None:
+        """`limit`: the number of answers after which it stops and sets `finished`."""
+        authorization = "" if token is None else f"Authorization: Bearer {token}\r\n"
         self._head = (
-            f"POST {path} HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\nContent-Type: application/json\r\nContent-Length"
+            f"POST {path} HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\n{authorization}"
+            "Content-Type: application/json\r\nContent-Length"
         )
+        self._limit = limit
+        self.finished = asyncio.Event()
         self._body = body
         self._buffer = b""
         self.done = self.rejected = 0
@@ -175,7 +180,10 @@ class Poster(asyncio.Protocol):
         self._buffer = b""
         if head.startswith(b"HTTP/1.1 200"):
             self.done += 1
-            self._send()
+            if self.done == self._limit:
+                self.finished.set()
+            else:
+                self._send()
         else:
             assert head.startswith(b"HTTP/1.1 429"), (head, body)
             self.rejected += 1
@@ -186,10 +194,12 @@ class Poster(asyncio.Protocol):
         self.transport.write(f"{self._head}: {len(body)}\r\n\r\n{body}".encode())
 
 
-async def post(port: int, path: str, body: Callable[[], str], index: int = 0) -> Poster:
+async def post(
+    port: int, path: str, body: Callable[[], str], index: int = 0, token: str | None = None, limit: int | None = None
+) -> Poster:
     """Open a connection. `index`: rate limits count by address, so each one has a loopback address of its own."""
     _, poster = await asyncio.get_running_loop().create_connection(
-        lambda: Poster(port, path, body), "127.0.0.1", port, local_addr=(f"127.0.1.{index + 1}", 0)
+        lambda: Poster(port, path, body, token, limit), "127.0.0.1", port, local_addr=(f"127.0.1.{index + 1}", 0)
     )
     return poster
 

@@ -11,7 +11,7 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
@@ -19,15 +19,18 @@ from typing import NamedTuple
 import uvloop
 
 from tests.support.free_ports import free_port
-from tests.support.server_process import RunningServer
+from tests.support.server_process import TIMEOUT, RunningServer
 
 from . import common
 from .common import cpu_seconds
 from .figure import Bench, Figure
+from .hostile_workspace import create_project, token_for, write_keys
 from .raw import post
 from .sql import insert_body
 
 CONNECTIONS = 64
+#: Inserts of each connection in one run with tokens.
+INSERTS = 100
 
 
 class Address(NamedTuple):
@@ -58,7 +61,43 @@ def measure(bench: Bench) -> list[Figure]:
             tuple(ours.cost / theirs.cost for ours, theirs in runs),
             at_most=2.0,
         ),
+        Figure(f"{name}, with tokens", "µs of CPU time", costs_with_tokens(bench)),
     ]
+
+
+def costs_with_tokens(bench: Bench) -> tuple[float, ...]:
+    data = bench.data()
+    with RunningServer(data, "--keys", str(write_keys(data))) as server:
+        run = inserts_with_tokens(server, INSERTS)
+        costs = []
+        for _ in range(bench.runs + 1):
+            before = common.cpu_seconds_with_children(server.pid)
+            count = run()
+            costs.append(1e6 * (common.cpu_seconds_with_children(server.pid) - before) / count)
+    return tuple(costs[1:])  # the first run starts the query process
+
+
+def inserts_with_tokens(server: RunningServer, count: int) -> Callable[[], int]:
+    """Create a project on a server with keys. The result makes `count` inserts for each of 64 users, each after the
+    answer to the one before, and returns the total."""
+    path = f"/v1/projects/{uvloop.run(create_project(server.port, 'acme'))}/sql"
+    tokens = [token_for("acme", f"user-{number}") for number in range(CONNECTIONS)]
+
+    async def run() -> int:
+        insert = new_inserts()
+        posters = [await post(server.port, path, insert, token=token, limit=count) for token in tokens]
+        for poster in posters:
+            await asyncio.wait_for(poster.finished.wait(), TIMEOUT)
+            poster.transport.close()
+        return sum(poster.done for poster in posters)
+
+    return lambda: uvloop.run(run())
+
+
+def new_inserts() -> Callable[[], str]:
+    """The result returns the body of a request that inserts a new row."""
+    numbers = itertools.count(time.time_ns())
+    return lambda: f"{{{insert_body('h', next(numbers))}}}"
 
 
 @contextmanager
@@ -83,11 +122,7 @@ def load(address: Address, seconds: float) -> Load:
 
 
 async def _load(address: Address, seconds: float) -> Load:
-    numbers = itertools.count(time.time_ns())
-
-    def insert() -> str:
-        return f"{{{insert_body('h', next(numbers))}}}"
-
+    insert = new_inserts()
     posters = [await post(address.port, address.path, insert, place) for place in range(CONNECTIONS)]
     await asyncio.sleep(min(1.0, seconds))
     before = sum(each.done for each in posters)

@@ -31,10 +31,10 @@ def measure(bench: Bench) -> list[Figure]:
         edits = edit_figures(bench, server, lambda: common.cpu_seconds(server.pid))
     name = "throughput, 64 in flight over 8 websockets, {} columns"
     return [
+        *edits,
         Figure(name.format(10), "commits/s", tuple(rate for rate, _ in narrow), at_least=6000),
         Figure(name.format(120), "commits/s", tuple(rate for rate, _ in wide)),
         Figure("CPU usage of the load generator", "% of a core", tuple(100 * busy for _, busy in narrow)),
-        *edits,
     ]
 
 
