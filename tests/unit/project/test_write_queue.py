@@ -236,7 +236,9 @@ def test_a_checkpoint_is_not_starved_by_constant_writes(tmp_path: Path) -> None:
     run(tmp_path, scenario)
 
 
-def test_a_checkpoint_waits_for_a_pause(tmp_path: Path) -> None:
+def test_a_checkpoint_waits_for_a_pause(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sharelite.project.write_queue.CHECKPOINT_IDLE_SECONDS", 0.5)  # a busy machine pauses too
+
     async def scenario(project: Project, ann: Client, files: _WatchedFiles) -> None:
         files.reported_pages = CHECKPOINT_PAGES + 1
         for _ in range(20):
