@@ -8,6 +8,8 @@ from pathlib import Path
 
 import msgspec
 
+from ..common.errors import Conflict
+from ..common.names import CATALOG_ID
 from ..config import BackupPolicy
 from ..platforms import system
 from ..processes.worker_process import Request, serve
@@ -16,7 +18,7 @@ from ..storage.files import Files
 from ..storage.folder_store import open_store
 from ..storage.object_store import ObjectStore
 from .backed_up_assets import AssetReport, back_up_assets, pins_to_restore, restore_assets
-from .backup_layout import ASSET_COPIES, BackupIndex
+from .backup_layout import ASSET_COPIES, BackupIndex, index_key
 from .backup_parts import ProjectCopies, all_parts, open_part, register_part, whole_backup
 from .garbage_collection import sweep_if_due
 from .project_restorer import RestoreResult, fetch_rows, find_project
@@ -44,7 +46,12 @@ class BackupOperations:
     def delete(self, request: Request, project: str) -> None:
         self._get_uploader().delete(project)
 
-    def mark_moved(self, request: Request, slots: list[str]) -> None:
+    def mark_moved(self, request: Request, slots: list[str], owners: list[int]) -> None:
+        """`owners`: the shards that have the slots now."""
+        backup = _store(self._address)
+        for shard in owners:
+            if open_part(backup, shard).stat(index_key(CATALOG_ID)) is None:
+                raise Conflict(f"shard {shard} has no part in {backup.address}; give all shards the same --backup")
         for slot in slots:
             self._get_uploader().mark_moved(slot)
 

@@ -105,6 +105,8 @@ class BackupScheduler(LogFollower):
         record = self._catalog.projects.get_any(project)
         if record is not None and record.state != "ready":
             return False
+        if project == CATALOG_ID and self._catalog.slots.records != self._claimed_slots:
+            return True  # even if an upload has included that commit, its `is_vacant` is from before
         last = self._uploads.get(project)
         opened = self._catalog.opened(project)
         if last is None or opened is None or record != last.record or project in self._changed_members:
@@ -193,7 +195,8 @@ class BackupScheduler(LogFollower):
                 async with lock:  # an upload that began before the move may still be running
                     pass
         self._forget_slots(slots)
-        await self._worker.call("mark_moved", list(slots))
+        owners = {self._catalog.slots.records[slot].shard for slot in slots}
+        await self._worker.call("mark_moved", list(slots), [shard for shard in self._shards() if shard in owners])
 
     async def fetch_rows(self, project: str) -> None:
         """Fetch the rows of a project that has only its log on this node. On failure, they are rebuilt from the log."""

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from sharelite.app import InShard, ShardTable, create_app
 from sharelite.backup.backup_layout import BackupIndex
 from sharelite.backup.backup_parts import open_part
 from sharelite.backup.garbage_collection import sweep
@@ -24,6 +25,7 @@ from tests.support.backup_stores import backup_index
 from tests.support.command_line import error_of, notes_of, output_of
 from tests.support.in_process_shards import InProcessShards, in_process_shards
 from tests.support.project_assets import LAYERS, AssetFiles, ProjectAssets
+from tests.support.server_thread import ServerThread
 from tests.support.waiting import wait_for
 
 FAST_BACKUP = BackupPolicy(quiet_seconds=0.02, max_lag_seconds=0.5)
@@ -195,6 +197,25 @@ def test_the_source_keeps_a_project_until_the_target_has_backed_it_up(shared: De
     assert not shared.index(1, project).expires
 
 
+def test_the_source_keeps_a_project_if_the_target_has_no_backup(tmp_path: Path) -> None:  # K32
+    with in_process_shards(tmp_path) as shards:
+        shards.stop(0)
+        app = create_app(
+            tmp_path / "shard-0",
+            shard=InShard(ShardTable(shards.table), 0),
+            assets=str(tmp_path / "assets"),
+            backup=str(tmp_path / "backup"),
+        )
+        shards.serving[0] = ServerThread(tmp_path / "shard-0", app, port=shards.ports[0]).__enter__()
+        deployment = Deployment(shards)
+        project = deployment.create(0)
+
+        deployment.begin_move(slot_of_id(project), 1)
+
+        wait_for(lambda: [move for move in deployment.moves() if "the same --backup" in (move["problem"] or "")])
+        assert (tmp_path / "shard-0/projects" / project).exists()
+
+
 def test_a_restore_finds_the_newest_copy_or_that_of_an_earlier_time(shared: Deployment) -> None:  # K32
     project = shared.create(0, name="Old name")
     site = shared.site(project)
@@ -308,6 +329,7 @@ def test_shards_that_go_back_in_time_keep_their_newest_slots(own: Deployment) ->
     own.move(kept, 1)
     own.site(kept).set_layer("after", None)
     own.site(kept).http.delete(f"/v1/projects/{kept}/members/bob").raise_for_status()
+    own.settle()
     own.lose(0)
     own.lose(1)
     shutil.rmtree(own.shards.folder / "assets")
@@ -333,6 +355,7 @@ def test_a_new_shard_takes_the_number_of_a_drained_one(own: Deployment) -> None:
     own.settle()
     own.begin_move("80-ff", 0)
     wait_for(lambda: not own.moves())
+    own.settle()
     own.lose(1)
     drained = own.index(1, CATALOG_ID)
     assert drained.expires and own.index(1, project).expires

@@ -92,8 +92,8 @@ class SlotCleanup(LogFollower):
         try:
             for listener in self.before_deletion:
                 await listener([record.id for record in records])
-        except ShareliteError as problem:
-            self.problems |= {record.id: reason(problem) for record in records}
+        except ShareliteError as error:
+            self.problems |= {record.id: reason(error) for record in records}
             raise
         nodes = [self._node.links.me, *await self._node.other_nodes()]
         requests = [
