@@ -109,7 +109,7 @@ def test_a_damaged_entry_from_another_node_is_fetched_again(
         damaged_pages.append(page)
         return base, [(*head, body.replace(b"sound", b"wrong"), digest) for *head, body, digest in page]
 
-    monkeypatch.setattr(catch_up, "read_records", damage_once)
+    monkeypatch.setattr(file_copies, "read_records", damage_once)
     cluster.start("c")
     assert texts(cluster, "c", project, "?level=strict") == ["sound"]
     assert "another node sent a damaged entry 2" in caplog.text
