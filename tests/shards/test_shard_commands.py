@@ -73,6 +73,7 @@ def test_a_dry_run_moves_nothing(steady: InProcessShards) -> None:
         (("move", "7f-40", "--to", 1), "a range such as 40-7f"),
         (("move", "40", "--to", 2), "there is no shard 2"),
         (("drain", 0, 1), "no shard would be left"),
+        (("drain", 1, "--check"), "slots 80-ff still have to move; run `sharelite shards drain 1` first"),
         (("rebalance", "--shards", 3, "--wait", "1s"), "has 2 shards, not 3"),
     ],
 )
@@ -149,6 +150,7 @@ def test_a_shard_is_drained_and_filled_again_while_people_edit(shards: InProcess
             wait_for_an_edit()
             for _ in range(2):
                 assert "Shard 1 is empty, and safe to remove" in output_of(*command(shards, "drain", 1))
+            assert "Shard 1 is empty" in output_of(*command(shards, "drain", 1, "--check"))
             assert slots(shards) == ["00-ff", ""] and not list((shards.folder / "shard-1/projects").glob("*/*.db"))
             wait_for_an_edit()
             output_of(*command(shards, "rebalance"))
