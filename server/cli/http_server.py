@@ -21,7 +21,7 @@ from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
 from websockets.frames import Frame, Opcode
 from websockets.http11 import Request
-from websockets.protocol import State
+from websockets.protocol import OPEN
 
 from ..api.http import error_responses
 from ..api.http.request_body import DISCARD_BODY
@@ -258,7 +258,7 @@ class WebsocketProtocol(WebSocketsSansIOProtocol):
         self.handshake_complete |= self.close_sent
 
     def _try_send(self, text: str) -> bool:
-        if not self.writable.is_set() or self.conn.state is not State.OPEN or self.transport.is_closing():
+        if not self.writable.is_set() or self.conn.state is not OPEN or self.transport.is_closing():
             return False
         self.transport.write(_text_frame(text))
         return True

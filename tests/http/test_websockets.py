@@ -253,10 +253,10 @@ def test_clients_get_commits_from_an_asgi_server_without_our_extension(
 ) -> None:  # F1
     monkeypatch.setattr(http_server, "TRY_SEND", "another extension")
     with ExitStack() as stack:
-        sockets = [stack.enter_context(server.open(project)) for _ in range(12)]
+        sockets = [stack.enter_context(server.open(project)) for _ in range(20)]
         for number, ws in enumerate(sockets):
             ws.push(f"n{number}", text="x")
-        assert [versions(ws, 13) for ws in sockets] == [list(range(2, 14))] * 12
+        assert [versions(ws, 21) for ws in sockets] == [list(range(2, 22))] * 20
 
 
 def test_a_client_without_hello_is_disconnected(tmp_path: Path) -> None:  # W5

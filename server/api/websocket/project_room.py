@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 #: Shorter pauses are skipped, because the timers of the event loop are not precise enough.
 MIN_PAUSE = 0.001
 #: Clients that are served in one iteration of the event loop.
-CLIENTS_PER_ITERATION = 8
+CLIENTS_PER_ITERATION = 16
 #: Processor time for binding scopes again after a change of rights. The remaining clients reconnect, and so take turns.
 RIGHTS_SECONDS = 0.5
 
