@@ -74,7 +74,7 @@ def server_figures(bench: Bench) -> list[Figure]:
 
 
 def cluster_figures(bench: Bench) -> list[Figure]:
-    """With fewer editors, because all three nodes share this machine. They use the leader, as they do through a router."""
+    """With fewer editors, because all three nodes share this machine. As through a router, they use the leader."""
 
     async def run() -> list[Figure]:
         editors = await join(leader, projects)
@@ -168,7 +168,8 @@ async def activity_figures(
         *cost_figures(f"{kind}: an edit", edit),
         Figure(f"{name}, main process", "% of a core", (100 * both.main * len(editors),)),
         Figure(f"{name}, commit latency, p50", "ms", (1000 * quantile(latencies, 0.5),)),
-        Figure(f"{name}, commit latency, p99", "ms", (1000 * quantile(latencies, 0.99),)),
+        # An overloaded server batches its work, so that the costs above would be too low.
+        Figure(f"{name}, commit latency, p99", "ms", (1000 * quantile(latencies, 0.99),), at_most=250),
     ]
 
 

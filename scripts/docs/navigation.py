@@ -43,6 +43,7 @@ NAVIGATION = {
         "docs/operating.md": ("Running Sharelite", "运行 Sharelite"),
         "docs/deploy.md": ("Deployment", "部署"),
         "docs/shards.md": ("Shards", "分片"),
+        "docs/capacity.md": ("Capacity", "容量规划"),
         "SECURITY.md": ("Security", "安全"),
     },
     ("Reference", "参考"): {
