@@ -25,6 +25,8 @@ from tests.support.waiting import wait_for
 
 #: `source` and `target` are all nodes of that shard.
 Party = Literal["command", "router", "source's leader", "target's leader", "source", "target"]
+#: Histories grow with each move. On an overloaded machine, copying them has taken 90 s.
+MOVE_SECONDS = 5 * TIMEOUT
 #: The steps of a move in order; see move_steps.py. If one occurs several times, an earlier step says which is meant.
 STEPS = [
     ("OpenStream",),
@@ -154,13 +156,13 @@ class Scenario:
 
             killed = self.processes.steps.at(steps, kill)
             with self.move_command() as command:
-                assert killed.wait(TIMEOUT), "the move has not reached this step"
+                assert killed.wait(MOVE_SECONDS), "the move has not reached this step"
                 for victim in victims:
                     victim.kill()  # waits until it has ended
                 self.editors.wait_for_edits(unaffected)
                 if party in ("source", "target"):
                     self.processes.start()
-                wait_for(self.has_moved)  # otherwise without the killed process
+                wait_for(self.has_moved, MOVE_SECONDS)  # otherwise without the killed process
                 self.editors.wait_for_edits([editor for editor in self.editors.all if editor.router.alive])
                 self.processes.start()
                 output, _ = command.communicate(timeout=TIMEOUT)
