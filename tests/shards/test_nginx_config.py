@@ -25,6 +25,7 @@ from tests.support.nginx_proxy import generated_proxy
 from tests.support.project_assets import PIECE, ProjectAssets
 from tests.support.router_thread import RouterThread, router_thread
 from tests.support.server_thread import TIMEOUT, LiveSocket
+from tests.support.tenants import login
 
 
 class Deployment(NamedTuple):
@@ -32,7 +33,8 @@ class Deployment(NamedTuple):
     router: RouterThread
 
     def config(self) -> str:
-        return output_of("shards", "--url", self.router.url, "nginx", "--router", self.router.url, "--listen", 8000)
+        url = self.router.url
+        return output_of("shards", "--url", url, "nginx", "--router", url, "--listen", "127.0.0.1:8000")
 
     def config_with(self, port: int) -> str:
         """The configuration, with another port for shard 1."""
@@ -155,5 +157,15 @@ def test_routers_get_the_slots_that_nginx_cannot_safely_send_to_a_shard() -> Non
 
 
 def test_a_router_needs_a_plain_address(deployment: Deployment) -> None:
-    error = error_of("shards", "--url", deployment.router.url, "nginx", "--router=10.0.0.9", "--listen=80")
+    error = error_of("shards", "--url", deployment.router.url, "nginx", "--router=10.0.0.9", "--listen=[::1]:80 ssl")
     assert "--router 10.0.0.9: expected http://host:port" in error
+
+
+def test_shards_without_keys_are_not_opened_to_the_network_by_nginx(deployment: Deployment, tmp_path: Path) -> None:
+    """A stranger could send `Host: localhost`, and would be the operator."""
+    command = ["nginx", "--router=http://router", "--listen=localhost:80"]
+    for address in ("80", "443 ssl", "[::]:80", "10.0.0.1"):
+        error = error_of("shards", "--url", deployment.router.url, *command, "--listen", address)
+        assert f"--listen {address} accepts remote connections, which requires --keys" in error
+    with in_process_shards(tmp_path, 1, authenticate=login) as shards:
+        assert "listen 80;" in output_of("shards", "--url", shards[0].url, "--token=root", *command, "--listen=80")

@@ -77,8 +77,10 @@ def documented_proxy(location: str, upstream: str, folder: Path) -> AbstractCont
 
 
 def generated_proxy(generated: str, folder: Path) -> AbstractContextManager[str]:
-    """A proxy with the output of `sharelite shards nginx --listen 8000`."""
-    braced = generated.replace("{", "{{").replace("}", "}}").replace("listen 8000;", "listen 127.0.0.1:{port};")
+    """A proxy with the output of `sharelite shards nginx --listen 127.0.0.1:8000`."""
+    braced = (
+        generated.replace("{", "{{").replace("}", "}}").replace("listen 127.0.0.1:8000;", "listen 127.0.0.1:{port};")
+    )
     return _running(PLAIN.partition("  server {{")[0] + braced + "}}", "", folder)
 
 

@@ -7,6 +7,7 @@ import re
 import sys
 from collections import defaultdict
 from collections.abc import Callable
+from itertools import filterfalse
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +23,7 @@ from ....shards.shard_table import ShardTable, add_shards, write_table
 from ...command_failed import CommandFailed
 from ...move_progress import move_progress
 from ...options import Duration
-from ...remote_server import RemoteServer, pass_server, server_options
+from ...remote_server import RemoteServer, ServerError, pass_server, server_options
 from ...text_table import print_table
 from .nginx_config import nginx_config
 from .remote_shards import RemoteShards, fetch_status
@@ -253,10 +254,32 @@ def nginx(server: RemoteServer, routers: tuple[str, ...], listen: tuple[str, ...
       sharelite shards nginx --router http://10.0.0.9:8080 --listen '443 ssl' --include tls.conf >sharelite.conf
     """
     found = fetch_status(server)
+    if (remote := next(filterfalse(_listens_locally, listen), None)) is not None and not _has_authentication(server):
+        raise CommandFailed(
+            f"--listen {remote} accepts remote connections, which requires --keys, but the shards run without; "
+            "see `sharelite token --help`"
+        )
     directives = [f"listen {address}" for address in listen] + ([f'include "{include}"'] if include else [])
     click.echo(nginx_config(found.shards, routers, directives), nl=False)
     for problem in found.problems:
         click.echo(f"Problem: {problem}", err=True)
+
+
+def _listens_locally(listen: str) -> bool:
+    """`listen`: the arguments of nginx's directive, such as `443 ssl` or `[::1]:80`."""
+    address = listen.strip().partition(" ")[0]
+    return address.startswith("unix:") or is_loopback(re.sub(r":[0-9]+$", "", address).strip("[]"))
+
+
+def _has_authentication(server: RemoteServer) -> bool:
+    """Without it, a request that has no token is the operator's."""
+    with RemoteServer(server.url, None) as stranger:
+        try:
+            return not stranger.request("GET", "/v1/me")["admin"]
+        except ServerError as problem:
+            if problem.status not in (401, 403):
+                raise
+            return True
 
 
 def _reach(server: RemoteServer, goal: Goal, dry_run: bool, wait: int) -> None:
