@@ -115,7 +115,11 @@ class Authorizer:
         try:
             link = await self._find_link(FetchLink(project, id))
         except WrongShard:
-            link = await self._shards.request_owner(slot_of_id(project), FetchLink(project, id))
+            quota = self._shards.quota_of(rate_limit_key(ANONYMOUS_IDENTITY, connection))
+            if quota.locked():  # nothing else limits how many would wait, because the caller is still unknown
+                raise RateLimited("requests at once with links of other shards", 1.0) from None
+            async with quota:
+                link = await self._shards.request_owner(slot_of_id(project), FetchLink(project, id))
         expires = None if link.expires is None else link.expires / 1000 - LEEWAY_SECONDS  # it is this server's time
         return Identity(user, expires=expires, link=(project, id))
 

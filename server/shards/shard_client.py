@@ -29,6 +29,7 @@ MAX_MESSAGE_BYTES = 64 << 20
 #: How old a signature may be. This includes the difference of two clocks.
 SIGNATURE_SECONDS = 300
 CONNECT_SECONDS = 2.0
+MAX_IDLE_PER_NODE = 32
 #: The statuses with which a node turns a message away before it has any effect.
 REFUSALS = (401, 404, 409, 413, 421, 503)
 
@@ -73,15 +74,15 @@ class ShardClient:
         self.table = table
         #: The node of each shard that answered last.
         self._preferred: dict[int, str] = {}
+        #: By URL, each with at most one connection. In a shared pool, httpx compares all pairs of connections for each
+        #: request: 300 messages at once blocked the event loop for 4 s (measured with httpcore 1.0.9).
+        self._idle: dict[str, list[httpx.AsyncHTTPTransport]] = {}
+        self._is_closed = False
 
     @cached_property
     def tls(self) -> ssl.SSLContext:
         """It trusts the certificates of the system, or those in SSL_CERT_FILE."""
         return ssl.create_default_context()
-
-    @cached_property
-    def _http(self) -> httpx.AsyncClient:
-        return httpx.AsyncClient(trust_env=False, verify=self.tls, limits=httpx.Limits(max_connections=None))
 
     async def request(self, shard: int, message: ShardMessage[AnswerT]) -> AnswerT:
         """Raises ShardUnavailable, and RemoteError with the code of any other error of the handler."""
@@ -107,10 +108,15 @@ class ShardClient:
         body = msgspec.msgpack.encode(request_frame(0, message))
         headers = {SIGNATURE_HEADER: _signature(self.table.key, int(time.time()), hashlib.sha256(body).hexdigest())}
         timeout = httpx.Timeout(seconds, connect=connect_seconds or seconds)
+        request = httpx.Request(
+            "POST",
+            f"{url}{MESSAGES_PATH}{shard}",
+            content=body,
+            headers=headers,
+            extensions={"timeout": timeout.as_dict()},
+        )
         try:
-            response = await self._http.post(
-                f"{url}{MESSAGES_PATH}{shard}", content=body, headers=headers, timeout=timeout
-            )
+            response = await self._send(url, request)
             if response.status_code not in (200, *REFUSALS) and not message.can_repeat:
                 raise MutationOutcomeUnknown
             if response.status_code != 200:
@@ -126,9 +132,24 @@ class ShardClient:
             raise Unavailable(f"it is not a Sharelite server of this release ({problem})") from None
         raise RemoteError(reply.code, reply.message, reply.retry_after, reply.original)
 
+    async def _send(self, url: str, request: httpx.Request) -> httpx.Response:
+        idle = self._idle.setdefault(url, [])
+        transport = idle.pop() if idle else httpx.AsyncHTTPTransport(verify=self.tls)
+        try:
+            response = await transport.handle_async_request(request)
+            await response.aread()
+            return response
+        finally:
+            if len(idle) < MAX_IDLE_PER_NODE and not self._is_closed:
+                idle.append(transport)
+            else:
+                await transport.aclose()
+
     async def close(self) -> None:
-        if "_http" in vars(self):
-            await self._http.aclose()
+        self._is_closed = True
+        for idle in list(self._idle.values()):
+            while idle:
+                await idle.pop().aclose()
 
 
 def _reason(response: httpx.Response) -> str:

@@ -6,6 +6,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple, TypeVar
+from weakref import WeakValueDictionary
 
 import msgspec
 from msgspec import Raw
@@ -35,6 +36,8 @@ logger = logging.getLogger(__name__)
 MessageT = TypeVar("MessageT", bound=ShardMessage[Any])
 #: The time between two checks of a shard that works on a long request.
 PING_SECONDS = 5.0
+#: Requests of one client that ask other shards at once.
+MAX_ASKING = 16
 
 
 class InShard(NamedTuple):
@@ -64,6 +67,7 @@ class ShardLinks:
         self.me = 0 if shard is None else shard.number
         self.slot_map = SlotMap(self.numbers, lambda number: self.request(number, FetchSlots()))
         self._handlers: dict[str, tuple[type[ShardMessage[Any]], Callable[[Any], Awaitable[object]]]] = {}
+        self._quotas = WeakValueDictionary[str, asyncio.Semaphore]()
         node.links.handle(AnswerShard, self._answer_as_leader)
         self.handle(FetchSlots, self._handle_slots)
         self.handle(PingShard, lambda _: asyncio.sleep(0))
@@ -74,6 +78,12 @@ class ShardLinks:
 
     def others(self) -> list[int]:
         return [number for number in self.numbers() if number != self.me]
+
+    def quota_of(self, client: str) -> asyncio.Semaphore:
+        """Hold it during a request that a client can send to any shard, and that asks others. Each message takes a
+        connection, which no limit of that client counts. `client`: see `rate_limit_key`."""
+        quota = asyncio.Semaphore(MAX_ASKING)
+        return quota if self.table is None else self._quotas.setdefault(client, quota)
 
     def handle(self, message_type: type[MessageT], handler: Callable[[MessageT], Awaitable[object]]) -> None:
         """Answer a type of message. Its sender is trusted."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import inspect
 from collections.abc import Awaitable, Callable
 from typing import Annotated, Any, TypeVar, get_args, get_origin, get_type_hints
@@ -64,6 +65,11 @@ class RouteCall:
         """The path at which the server is mounted."""
         root: str = self.request.scope.get("root_path", "")
         return root
+
+    @property
+    def shard_quota(self) -> asyncio.Semaphore:
+        """See `ShardLinks.quota_of`."""
+        return self.server.services.shards.quota_of(rate_limit_key(self.identity, self.request))
 
     async def wait_for_turn(self) -> None:
         """Let other callers go first. Call this between the parts of long work on the event loop."""

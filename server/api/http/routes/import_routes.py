@@ -87,7 +87,8 @@ async def begin_import(call: WorkspaceCall, body: NewImport) -> ImportStatus:
 @routes.get("/v1/imports", ServerAction.IMPORT)
 async def list_imports(call: RouteCall) -> ImportList:
     """List your imports, so that you can resume interrupted ones."""
-    imports, missing = await call.catalog.imports()
+    async with call.shard_quota:
+        imports, missing = await call.catalog.imports()
     return ImportList([_status(call, each) for each in imports], missing)
 
 

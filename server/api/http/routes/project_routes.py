@@ -244,7 +244,8 @@ async def list_projects(call: RouteCall, query: ProjectQuery) -> ProjectList:
             return await _find(call, await call.catalog.find_named(query.name))
         return await _list(call, await call.catalog.projects(query.page))
 
-    return await repeat_after_move(read)
+    async with call.shard_quota:
+        return await repeat_after_move(read)
 
 
 @routes.get(WORKSPACE + "/projects", WorkspaceAction.LIST)
