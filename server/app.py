@@ -411,7 +411,7 @@ class Sharelite(Starlette):
         queue_events = services.webhooks.queue_catalog_events
         node.catalog.slots.on_loss.append(services.imports.cancel_in_slots)
         stack.callback(MoveSource(node, shards, services.assets, queue_events, data).close)
-        stack.push_async_callback(SlotReplicas(node, shards, data).close)
+        stack.push_async_callback(SlotReplicas(node, shards, data, self.settings.limits.asset_reserve).close)
         cleanup = SlotCleanup(node, shards, data)
         target = MoveTarget(node, shards, shard, cleanup, services.contracts, services.assets, queue_events, data)
         target.on_arrival.append(self.metrics.count_move)

@@ -53,6 +53,13 @@ class ProjectSnapshots:
                 return newest
             return await self._publish()
 
+    @uncancelled
+    async def publish_unlogged(self) -> None:
+        """Build a snapshot of the current entry as a follower does, so this works while the log accepts no entries.
+        Raises Unavailable or NotPublished."""
+        async with self._build_lock:
+            await self._publish(is_logged=False)
+
     async def recent(self, max_lag: int) -> Snapshot:
         """Return a snapshot that is at most this many log entries behind, publishing one if necessary."""
         newest = await self._project.readers.run(self._publisher.newest)
@@ -91,25 +98,26 @@ class ProjectSnapshots:
         async with self._build_lock:
             pass
 
-    async def _publish(self) -> Snapshot:
+    async def _publish(self, is_logged: bool = True) -> Snapshot:
         project = self._project
-        is_leader = True
         pinned = await project.readers.run(self._publisher.prepare)
         try:
             async with project.exclusive():
                 try:
-                    await project.append_entry(partial(self._publisher.begin, pinned))
+                    if is_logged:
+                        await project.append_entry(partial(self._publisher.begin, pinned))
                 except NotLeading:
-                    is_leader = False
+                    is_logged = False
+                if not is_logged:
                     await project.run_exclusive(partial(self._publisher.pin_current, pinned))
             with project.readers.reporting_damage():
                 snapshot = await project.readers.run(self._publisher.build_snapshot, pinned)
-            if is_leader:
+            if is_logged:
                 async with project.exclusive():
                     await project.append_entry(partial(self._publisher.finish, pinned, snapshot))
-            await project.readers.run(self._publisher.make_available, snapshot, is_leader)
+            await project.readers.run(self._publisher.make_available, snapshot, is_logged)
             project.report_change()
-            if not is_leader:
+            if not is_logged:
                 async with project.exclusive():
                     await project.run_exclusive(partial(self._publisher.reset_dirty_pages, pinned))
             return snapshot

@@ -48,8 +48,9 @@ START = "start"
 RECEIVE = "receive from "
 RELEASE = "release at "
 POLL_SECONDS = 0.05
-#: The pause after a failure: while clients wait, and at most otherwise.
+#: The pause after a failure: the first and the longest while clients wait, and the longest otherwise.
 PAUSED_RETRY_SECONDS = 0.25
+MAX_PAUSED_RETRY_SECONDS = 10.0
 MAX_RETRY_SECONDS = 30.0
 #: How long a new move waits for the deletion of a former copy.
 CLEANUP_SECONDS = 10.0
@@ -139,9 +140,13 @@ class MoveTarget(LogFollower):
         if self._problems.get(subject) != why:
             logger.warning("a move is delayed, retrying: %s", why, extra={"step": subject})
         self._problems[subject] = why
-        if any(record.is_final for record in current):
-            return PAUSED_RETRY_SECONDS
-        return min(MAX_RETRY_SECONDS, 2.0 ** min(10, *[self._failures[record.id] for record in records]) / 2)
+        if final := [record for record in current if record.is_final]:
+            return min(MAX_PAUSED_RETRY_SECONDS, PAUSED_RETRY_SECONDS * max(1.0, self._backoff(final)))
+        return min(MAX_RETRY_SECONDS, self._backoff(records))
+
+    def _backoff(self, records: Sequence[SlotRecord]) -> float:
+        """It doubles with each failed attempt, because an attempt writes all rows of its slots to the catalog again."""
+        return 2.0 ** min(10, *[self._failures[record.id] for record in records]) / 2
 
     # The steps
 
@@ -169,6 +174,9 @@ class MoveTarget(LogFollower):
             final = [replace(record, is_final=True) for record in records]
             await self._slots.change(records, final)
             transfer.records = final
+            for record in records:
+                if not record.is_final:  # earlier failures must not prolong the pause
+                    self._failures[record.id] = 1
             logger.info("move: asking the source to give up", extra=log)
             await transfer.ask_to_give_up()
 

@@ -42,7 +42,7 @@ class AskSource(Protocol):
 
 
 class OtherLog(Damaged):
-    """The copy is not a prefix of the source's log, which was restored from a backup."""
+    """The copy cannot continue with the source's log, which was restored from a backup or has lost entries."""
 
     def __init__(self, path: Path) -> None:
         super().__init__(str(path), "the project was replaced while it was being copied")
@@ -80,7 +80,7 @@ class ProjectCopy:
             self._copy_markers(has_remains=not is_new or log.dropped_version > log.start_version)
             if state.has_rows and snapshots and not databases.data_path.exists():
                 self._chunks.assemble(read_manifest(snapshots[-1]), databases.data_path)
-            if state.has_rows and not is_paused:
+            if state.has_rows and (state.last_lost or not is_paused):  # after a loss, this proves that it has the rows
                 catch_up_with_log(databases, log)
             if not is_paused:
                 databases.truncate_wal()
@@ -88,7 +88,7 @@ class ProjectCopy:
 
     def _copy_log(self, log: ProjectLog, path: Path) -> None:
         state = self._state
-        if log.epoch != state.epoch:
+        if log.epoch != state.epoch or 0 < log.position.seq < state.last_lost:
             raise OtherLog(path)
         while log.position.seq < state.seq:
             page = self._ask(FetchProjectLog(state.id, log.position.seq))

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import shutil
 from collections.abc import Callable, Collection, Sequence
 from concurrent.futures import CancelledError, Future, ThreadPoolExecutor
 from contextlib import suppress
@@ -79,6 +80,7 @@ class Arrival:
         self.token = message.token
         self.source = message.source
         self.generations = {record.id: record.generation for record in message.records}
+        self.is_final = any(record.is_final for record in message.records)
         self.copied: dict[str, ProjectState] = {}
         self.is_ended = False
         self.requests: set[Future[Any]] = set()
@@ -90,12 +92,13 @@ class Arrival:
 
 
 class SlotReplicas:
-    """Event loop's thread, except where a method blocks."""
+    """`reserve`: the bytes that copies leave free on the disk. Event loop's thread, except where a method blocks."""
 
-    def __init__(self, node: Node, shards: ShardLinks, data: Path) -> None:
+    def __init__(self, node: Node, shards: ShardLinks, data: Path, reserve: int) -> None:
         self._node = node
         self._catalog = node.catalog
         self._shards = shards
+        self._reserve = reserve
         self._files = Files()
         self._arriving = data / ARRIVING_FOLDER
         self._projects = data / "projects"
@@ -167,6 +170,8 @@ class SlotReplicas:
             for project in message.gone:
                 arrival.copied.pop(project, None)
             states = [state for state in message.states if state != arrival.copied.get(state.id)]
+            if states and not (message.is_paused or arrival.is_final):  # otherwise clients wait for the rest
+                await self._run(partial(self._require_space, states))
             copies = asyncio.gather(*[self._copy(arrival, state, message.is_paused) for state in states])
             try:
                 problems = await asyncio.shield(copies)
@@ -175,6 +180,16 @@ class SlotReplicas:
                 await to_completion(asyncio.wait([copies]))
                 raise
         return {state.id: problem for state, problem in zip(states, problems, strict=True) if problem is not None}
+
+    def _require_space(self, states: Sequence[ProjectState]) -> None:
+        """A full disk would stop the writes of all projects here, and also the cancelling of the move. Blocks."""
+        # Twice their size, because snapshots do not count for it.
+        needed = self._reserve + sum(2 * state.size for state in states if not (self._arriving / state.id).exists())
+        if (free := shutil.disk_usage(self._arriving.parent).free) < needed:
+            raise Unavailable(
+                f"the disk of shard {self._shards.me} has {free:,} free bytes, and the next projects need {needed:,} "
+                "with `--limit asset_reserve`; free some space, or cancel the move"
+            )
 
     async def _copy(self, arrival: Arrival, state: ProjectState, is_paused: bool) -> str | None:
         """Returns why it has failed."""

@@ -13,6 +13,7 @@ from ...catalog.catalog_records import SlotRecord
 from ...cluster.node_messages import AnswerT, NodeMessage
 from ...common.errors import ShareliteError, Unavailable
 from ...replication.node import Node
+from ...storage.snapshots.snapshot_store import ARRIVING_FOLDER
 from ..shard_contracts import ShardContracts
 from ..shard_links import ShardLinks
 from .move_source import FetchPage, GiveUpSlots, OpenStream, StreamPage
@@ -121,10 +122,18 @@ class SlotTransfer:
         self._failures.update(failed.keys())
         for project, why in failed.items():
             if self._failures[project] >= PROJECT_TRIES:
-                raise Unavailable(f"project {project} cannot be copied: {why}")
+                raise Unavailable(f"project {project} cannot be copied: {why}. {self._advice(project)}")
         if failed:
             await asyncio.sleep(RETRY_SECONDS)
         return page
+
+    def _advice(self, project: str) -> str:
+        if any(record.is_final for record in self.records):
+            return (
+                f"The slot may be paused. If projects/{project} on shard {self._source} is damaged, stop that shard "
+                f"and replace the folder, for example by the earlier copy {ARRIVING_FOLDER}/{project} on this shard"
+            )
+        return "If it is damaged, restore it from its backup or delete it; the move then continues"
 
     async def _ask_nodes(self, message: NodeMessage[AnswerT]) -> dict[str, AnswerT]:
         """Nodes that fail drop out of the attempt."""
