@@ -89,7 +89,9 @@ def rename_and_report(files: Files, source: Path, target: Path) -> None:
 
 
 if __name__ == "__main__":
-    logging.getLogger("sharelite.shards.moves").addHandler(_LoggedSteps())
+    moves = logging.getLogger("sharelite.shards.moves")
+    moves.setLevel(logging.DEBUG)
+    moves.addHandler(_LoggedSteps())
     ShardLinks.answer = answer_and_report  # type: ignore[method-assign, assignment]
     Files.rename = rename_and_report  # type: ignore[method-assign, assignment]
     main(sys.argv[2:])

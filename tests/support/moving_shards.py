@@ -248,7 +248,7 @@ def held_at(step: str) -> Iterator[MoveStep]:
     logger = logging.getLogger("sharelite.shards.moves")
     level = logger.level
     handler = MoveStep(step)
-    logger.setLevel(logging.INFO)
+    logger.setLevel(logging.DEBUG)
     logger.addHandler(handler)
     try:
         yield handler

@@ -35,6 +35,8 @@ logger = logging.getLogger(__name__)
 FIRST_PAUSE_SECONDS = 0.25
 MAX_PAUSE_SECONDS = 30.0
 POLL_SECONDS = 0.2
+#: Shards need a moment to start or to notice a new table. Only a longer wait is worth a line in the log.
+QUIET_SECONDS = 5.0
 #: Without projects, all slots move at once. The first requests wait for that, but not if the moves are stuck.
 EMPTY_MOVES_SECONDS = 60.0
 
@@ -202,10 +204,11 @@ async def _all_of(steps: Iterable[Awaitable[None]]) -> None:
 
 async def _wait_for(admin: ShardAdmin, condition: Callable[[ShardsStatus], bool]) -> ShardsStatus:
     reported: list[str] = []
+    quiet_until = time.monotonic() + QUIET_SECONDS
     while not condition(status := await admin.status()):
-        if status.problems and status.problems != reported:
+        if status.problems and status.problems != reported and time.monotonic() > quiet_until:
             logger.info("waiting: %s", status.problems[0])
-        reported = status.problems
+            reported = status.problems
         await asyncio.sleep(POLL_SECONDS)
     return status
 

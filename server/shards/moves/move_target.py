@@ -170,20 +170,20 @@ class MoveTarget(LogFollower):
             await transfer.copy_ahead()
             await self._queue_events()  # the first webhook here needs a cursor before its slot can have events
 
-            logger.info("move: copied ahead", extra=log)
+            logger.debug("move: copied ahead", extra=log)
             final = [replace(record, is_final=True) for record in records]
             await self._slots.change(records, final)
             transfer.records = final
             for record in records:
                 if not record.is_final:  # earlier failures must not prolong the pause
                     self._failures[record.id] = 1
-            logger.info("move: asking the source to give up", extra=log)
+            logger.debug("move: asking the source to give up", extra=log)
             await transfer.ask_to_give_up()
 
-            logger.info("move: fetching the rest", extra=log)
+            logger.debug("move: fetching the rest", extra=log)
             await transfer.copy_rest()
             await self._queue_events()
-            logger.info("move: projects installed", extra=log)
+            logger.debug("move: projects installed", extra=log)
             try:
                 await self._slots.change(final, [replace(each, state="owned", is_final=False) for each in final])
             finally:  # the commit may have succeeded anyway
@@ -216,7 +216,7 @@ class MoveTarget(LogFollower):
         for listener in self.before_release:
             await listener(slots)
         if source in self._shards.numbers():
-            logger.info("move: releasing the source", extra=log)
+            logger.debug("move: releasing the source", extra=log)
             while not await self._shards.request(source, ReleaseSlots(self._shards.me, list(arrived))):
                 await asyncio.sleep(POLL_SECONDS)
         await self._slots.change(arrived, [replace(record, shard=None) for record in arrived])

@@ -88,7 +88,7 @@ class SlotCleanup(LogFollower):
             return
         names = format_slots(record.id for record in records)
         if not self._nearly_gone.issuperset(records):
-            logger.info("move: deleting the former copy", extra={"slots": names})
+            logger.debug("move: deleting the former copy", extra={"slots": names})
         try:
             for listener in self.before_deletion:
                 await listener([record.id for record in records])
@@ -112,7 +112,7 @@ class SlotCleanup(LogFollower):
         self._nearly_gone.difference_update(records)
         for record in records:
             self.problems.pop(record.id, None)
-        logger.info("move: former copy deleted", extra={"slots": names})
+        logger.debug("move: former copy deleted", extra={"slots": names})
 
 
 async def delete_rows(catalog: Catalog, records: Sequence[SlotRecord], data: Path) -> None:
