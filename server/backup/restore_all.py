@@ -122,7 +122,9 @@ def restore_everything(
 
 def _require_no_catalog(data: Path) -> None:
     if (data / "catalog" / "log.db").exists():
-        raise Unrestorable(f"{data} already has projects; use another directory, or restore a single --project")
+        raise Unrestorable(
+            f"a server has already used {data}; restore into an empty directory, or restore a single --project"
+        )
 
 
 def _restored_slots(catalogs: BackedUpCatalogs, at: int | None, only: OneShard | None) -> dict[int, SlotRecords]:

@@ -244,6 +244,8 @@ def _error_text(response: httpx.Response) -> str:
     try:
         error = response.json()["error"]
         lines = [line for line in map(error_line, error["errors"]) if line != error["message"]]
+        if response.status_code == httpx.codes.UNAUTHORIZED and "authorization" not in response.request.headers:
+            lines.append("Set SHARELITE_TOKEN or --token. `sharelite token` creates one.")
         return "\n  ".join([error["message"], *lines])
     except (ValueError, KeyError, TypeError):
         if response.status_code == httpx.codes.REQUEST_ENTITY_TOO_LARGE:  # the server's own 413 has a JSON body

@@ -153,6 +153,8 @@ def read_key(
             text = key_file.read_text("utf-8").strip()
         except (OSError, UnicodeDecodeError) as problem:
             why = problem.strerror if isinstance(problem, OSError) else str(problem)
+            if isinstance(problem, FileNotFoundError):
+                why = f"{why}; copy it from the machine where {path.name} was created"
             raise InvalidClusterConfig(path, f"{where}: {why}") from None
     if not text:
         raise InvalidClusterConfig(path, f"the key is missing; set key_file, key, or the variable {variable}")

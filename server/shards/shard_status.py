@@ -93,7 +93,7 @@ def summarize(
     records = {number: report.records for number, report in reports.items()}
     has_slots = any(records.values())
     problems = [
-        f"shard {number} does not answer ({why}): start it, or correct the shard table"
+        f"shard {number} does not answer ({why}): check that it runs, with the same shard table and key"
         for number, why in errors.items()
     ]
     problems += _table_problems(addresses, reports)

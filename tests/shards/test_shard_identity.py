@@ -49,7 +49,7 @@ def test_a_shard_refuses_another_number_and_to_run_alone(shards: MovingShards) -
     shards.stop(0)
     with pytest.raises(WrongDirectory, match="belongs to shard 0, not 1"):
         shards.start(0, shard=InShard(ShardTable(shards.table), 1))
-    with pytest.raises(WrongDirectory, match="only the slots 00-7f"):
+    with pytest.raises(WrongDirectory, match=r"only the slots 00-7f.*--shards 1"):
         shards.start(0, shard=None)
 
     shutil.rmtree(shards.data(0))

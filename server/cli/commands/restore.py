@@ -273,5 +273,6 @@ def _print_report(command: str, done: list[RestoreOutcome]) -> None:
                 )
     restored = sum(not (each.missing or each.problem) for each in done)
     out.print(f"[bold]{restored}[/] of {len(done)} projects restored; next: `{escape(command)}`")
+    out.print("Add your other options to that command, such as --keys and --backup.")
     if any(each.problem or each.incomplete_assets for each in done):
         sys.exit(1)

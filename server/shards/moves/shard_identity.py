@@ -67,7 +67,8 @@ def check_without_table(catalog: Catalog, data: Path) -> None:
         has = f"only the slots {format_slots(owned)}" if owned else "no slots"
         why = (
             f"belongs to a shard that has {has}, so it would hide the other workspaces. Start it as before, with "
-            "--shards, or with --shard and --shard-table. To return to one server, first move all slots to it"
+            "--shards, or with --shard and --shard-table. To return to one server, first move all slots to it: "
+            "start once with --shards 1, or run `sharelite shards drain` for the other shards"
         )
         raise WrongDirectory(data, why)
 

@@ -24,6 +24,13 @@ class ProxyWithLimit(BaseHTTPRequestHandler):
         self.wfile.write(b"<html>413 Request Entity Too Large</html>")
 
 
+class RequiresToken(BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        self.send_response(401)
+        self.end_headers()
+        self.wfile.write(REFUSED)
+
+
 class LosesTheFirstAnswer(BaseHTTPRequestHandler):
     answers = 0
 
@@ -55,6 +62,14 @@ def test_a_lost_answer_is_reported_even_if_the_next_request_is_refused(
     monkeypatch.setattr(remote_server, "RETRY_SECONDS", 0)
     with RemoteServer(url, None) as server, pytest.raises(ServerError, match="may have been written. a valid token"):
         server.push("plan", {"changes": []})
+
+
+@pytest.mark.parametrize("url", [RequiresToken], indirect=True)
+@pytest.mark.parametrize("token", [None, "wrong"])
+def test_a_user_without_a_token_learns_how_to_give_one(url: str, token: str | None) -> None:
+    with RemoteServer(url, token) as server, pytest.raises(ServerError, match="a valid token is required") as refusal:
+        server.request("GET", "/v1/shards")
+    assert ("SHARELITE_TOKEN" in refusal.value.message) == (token is None)
 
 
 @pytest.mark.parametrize("url", [ProxyWithLimit], indirect=True)

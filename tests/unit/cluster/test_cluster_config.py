@@ -51,7 +51,7 @@ def test_a_configuration_round_trips(tmp_path: Path) -> None:
         (f'cluster = "c"\nnode = "a"\nkey = "{KEY}"\n{NODE.replace("http://", "")}', "nodes.a.url"),
         (f'cluster = "c"\nnode = "a"\nkey = "{KEY}"\n{NODE}https = true', "https"),
         (f'cluster = "c"\nnode = "a"\nkey = "{KEY[2:]}"\n{NODE}', "key: .* 64 hexadecimal digits, got 62"),
-        (f'cluster = "c"\nnode = "a"\nkey_file = "none"\n{NODE}', "key_file .*none: No such file"),
+        (f'cluster = "c"\nnode = "a"\nkey_file = "none"\n{NODE}', "key_file .*none: No such file.*; copy it"),
         (f'cluster = "c"\nkey = "{KEY}"\n{NODE}', "missing required field `node`"),
     ],
 )

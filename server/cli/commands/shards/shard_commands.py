@@ -88,7 +88,13 @@ def init(table: Path, lines: tuple[str, ...]) -> None:
         options = "" if is_loopback(host) else " --host 0.0.0.0 --keys keys.json"
         options += " --cluster NODE.toml" if len(urls) > 1 else _port_option(urls[0])
         click.echo(f"sharelite serve DATA{options} --shard {number} --shard-table {table}")
-    click.echo("Start each shard like this. Then run `sharelite shards rebalance` to give it slots.", err=True)
+    router = "" if before else f"Start a router with `sharelite route {table}`.\n"
+    click.echo(
+        f"\nCopy {table} and its key file to all machines.\n"
+        "Start each shard as above, with the same --keys, --contracts, --assets and --backup on all.\n"
+        f"{router}Then run `sharelite shards rebalance` to spread the slots.",
+        err=True,
+    )
 
 
 def _parse_shard(line: str) -> tuple[int, list[str]]:
