@@ -82,7 +82,8 @@ class Editor(Writer):
 
     def check(self) -> None:
         """Each acknowledged edit is in the log once, at its version, and in the rows. Others are in neither."""
-        assert {kind for kind, _ in self.answers.values()} <= {"committed", "no_op", "invalid"}
+        outcomes = {kind for kind, _ in self.answers.values()}
+        assert outcomes <= {"committed", "no_op", "invalid"}, outcomes
         committed = {counter: version for counter, (kind, version) in self.answers.items() if kind == "committed"}
         log = [commit for commit in commits_of(self.router, self.project) if commit.get("id", [""])[0] == self.client]
         assert [(commit["id"][1], commit["v"]) for commit in log] == sorted(committed.items())

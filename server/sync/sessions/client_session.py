@@ -300,7 +300,7 @@ class ClientSession:
         self.in_flight -= 1
         if isinstance(outcome, NotProcessed):
             rejection = Rejection(outcome.code, str(outcome))
-            retry_after = getattr(outcome, "retry_after", None)
+            retry_after = getattr(outcome, "retry_after", None) or 0.0  # without it, a rejection is final
             self._answers.append((self.cursor, session_messages.rejected(id, self.cursor, rejection, retry_after)))
         elif isinstance(outcome, ShareliteError):
             self.goodbye(outcome)

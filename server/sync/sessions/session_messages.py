@@ -137,7 +137,7 @@ def encode(value: Any) -> str:
 def rejected(id: MutationId, version: int, rejection: Rejection, retry_after: float | None = None) -> str:
     """Build a `rejected` message.
 
-    `retry_after` (seconds) is set only if the push was not processed and may be sent again.
+    `retry_after` (seconds) is set if, and only if, the push has no final result and must be sent again.
     """
     message: dict[str, Any] = {
         "type": "rejected",

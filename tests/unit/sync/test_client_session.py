@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from msgspec import Raw
 
-from sharelite.common.errors import CursorGone, NotFound, OutOfOrder, Unavailable
+from sharelite.common.errors import CursorGone, MutationOutcomeUnknown, NotFound, OutOfOrder, Unavailable
 from sharelite.common.model import BUILT_IN_ROLES, EncodedCommit, GrantedRole, MutationId, Outcome, Rejection
 from sharelite.config import Limits
 from sharelite.sync.mutations.write_rights import FORBIDDEN
@@ -243,13 +243,15 @@ def test_a_rejection_follows_the_commits_that_caused_it() -> None:  # W2
     assert (rejected["type"], rejected["code"], rejected["version"]) == ("rejected", "conflict", 5)
 
 
-@pytest.mark.parametrize("problem", [OutOfOrder(1, 3), Unavailable("full")])
-def test_an_unprocessed_push_is_reported_for_resending(problem: Any) -> None:  # W1
+@pytest.mark.parametrize(
+    ("problem", "seconds"), [(OutOfOrder(1, 3), 0), (MutationOutcomeUnknown(), 0), (Unavailable("full"), 1)]
+)
+def test_an_unprocessed_push_is_reported_for_resending(problem: Any, seconds: float) -> None:  # W1
     session = Room().join()
     admit = push(session)
     session.answer(admit.id, admit.seen, problem)
     message = received(session)[1]
-    assert (message["code"], message.get("retry_after")) == (problem.code, getattr(problem, "retry_after", None))
+    assert (message["code"], message.get("retry_after")) == (problem.code, seconds)
     assert session.state == "live"
 
 
