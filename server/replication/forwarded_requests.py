@@ -6,7 +6,6 @@ links.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
@@ -21,8 +20,6 @@ if TYPE_CHECKING:
     from .node import Node
 
 Header = tuple[bytes, bytes]
-#: Routes whose time depends on the amount of data. The leader gets as long for them as for a mutation.
-BULK_ROUTES = re.compile(r"/v1/projects/[^/]+/(csv|rollback|merge)|/v1/contracts/[^/]+")
 
 
 class ForwardedResponse(Struct, frozen=True):
@@ -56,8 +53,7 @@ async def forward_to_leader(
 ) -> ForwardedResponse:
     """Raises NotLeading (the request had no effect), MutationOutcomeUnknown, ForwardedError."""
     request = ForwardedRequest(identity, method, path, query, list(headers), body)
-    seconds = ANSWER_SECONDS if BULK_ROUTES.fullmatch(path) else 0
     try:
-        return await node.ask_leader(request, work_seconds=seconds)
+        return await node.ask_leader(request, work_seconds=ANSWER_SECONDS)
     except RemoteError as error:
         raise ForwardedError(error) from None

@@ -37,6 +37,8 @@ FORWARDED_BY_ROUTE = re.compile(r"/v1/projects/[^/]+/(mutations|sql)|/v1/cluster
 PROVEN_BY_ROUTE = re.compile(r"/v1/projects/[^/]+/(mutations|sql|transactions.*)|/v1/cluster|/v1/shards/.*")
 #: Every node stores the pieces of assets itself, even without a leader.
 ASSET_PIECE = re.compile(r"/v1/projects/[^/]+/assets/[^/]+/[0-9]+")
+#: The project that a request is for, or that its response has created.
+PROJECT_PATH = re.compile(r"/v1/projects/([^/]+)")
 #: For larger bodies, clients are redirected to the leader.
 MAX_BODY = 32 << 20
 
@@ -90,7 +92,8 @@ async def _forward(request: Request, path: str, server: Backend, node: Node) -> 
     headers = [(name, value) for name, value in request.scope["headers"] if name in FORWARDED_HEADERS]
     answer = await forward_to_leader(node, identity, request.method, path, body, request.scope["query_string"], headers)
     if answer.status < 400:
-        await node.wait_until_visible(path.split("/")[3] if path.startswith("/v1/projects/") else "", answer.index)
+        changed = PROJECT_PATH.search(dict(answer.headers).get(b"location", b"").decode()) or PROJECT_PATH.match(path)
+        await node.wait_until_visible(changed[1] if changed else "", answer.index)
     response = Response(answer.body, answer.status)
     response.raw_headers = answer.headers
     return response
