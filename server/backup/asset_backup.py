@@ -80,7 +80,7 @@ class AssetBackup(LogFollower):
                 self.problem = None
             return None
         self._continuing.setdefault(project, time.monotonic())
-        if record.state == "creating":
+        if record.state != "ready":
             return MIN_PAUSE_SECONDS
         await self._scheduler.claim()
         report = await self._copy(record)

@@ -72,7 +72,7 @@ CONTRACT: dict[str, Any] = {
                     "sort_title": {"type": "string"},
                     "contract": {"type": "string"},
                     "public": {"type": ["boolean", "string"]},
-                    "state": {"enum": ["creating", "ready", "deleting"], "type": "string"},
+                    "state": {"enum": ["creating", "restoring", "ready", "deleting"], "type": "string"},
                     "created": {"type": "integer"},
                     "by": {"type": "string"},
                     "request": {"type": "string"},

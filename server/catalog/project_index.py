@@ -126,7 +126,9 @@ class ProjectIndex:
 
     def unfinished(self) -> list[ProjectRecord]:
         """Projects that are being created or deleted."""
-        return [each for each in self._candidates("state IN ('creating', 'deleting')") if each.state != "ready"]
+        return [
+            each for each in self._candidates("state IN ('creating', 'restoring', 'deleting')") if each.state != "ready"
+        ]
 
     def scan(
         self, *, workspace: str | None = None, contract: str | None = None, slot: str | None = None
