@@ -141,8 +141,9 @@ def test_a_slot_cannot_return_while_a_node_has_its_old_files(clusters: MovingSha
 @pytest.mark.long
 def test_a_project_that_is_restored_during_the_copy_arrives_restored(tmp_path: Path) -> None:  # K29
     with moving_shards(tmp_path) as shards:
-        shards.stop(0)
-        shards.start(0, backup=str(tmp_path / "backup"))
+        for shard in (0, 1):
+            shards.stop(shard)
+            shards.start(shard, backup=str(tmp_path / "backup"))
         workspace, slot = shards.workspace()
         project = shards.project(workspace)
         for note in "ab":
