@@ -384,7 +384,7 @@ class NodeLinks:
             answer = await handler(node, msgspec.msgpack.decode(request.message, type=message_type))
             frame = _encode_frame(AnswerFrame(number, Raw(msgspec.msgpack.encode(answer))))
         except ShareliteError as problem:
-            frame = _encode_frame(ErrorFrame(number, problem.code, str(problem), getattr(problem, "retry_after", None)))
+            frame = _encode_frame(ErrorFrame(number, problem.code, str(problem), problem.retry_after))
         except Exception:  # one failed request must not close the link for the others
             logger.exception("a request of node %s failed", node, extra={"request": request.name})
             frame = _encode_frame(ErrorFrame(number, INTERNAL, "internal error on the other node; see its log"))

@@ -14,10 +14,12 @@ MAX_TEXT_LENGTH = 1000
 
 
 class ShareliteError(Exception):
-    """Base class. Programs read `code`, people read `message`. `errors` lists the invalid values, if there are any."""
+    """Base class. Programs read `code`, people read `message`. `errors` lists the invalid values, if there are any.
+    `retry_after`: the seconds after which another attempt may succeed."""
 
     code = "internal"
     message = ""
+    retry_after: float | None = None
     errors: tuple[ValidationError, ...] = ()
 
     def __str__(self) -> str:
@@ -75,6 +77,7 @@ class Unavailable(NotProcessed):
     """This node cannot process the mutation now."""
 
     code = "unavailable"
+    retry_after: float
 
     def __init__(self, why: str, retry_after: float = 1.0) -> None:
         self.why = why

@@ -55,7 +55,7 @@ async def answer_follower(services: Services, follower: str, request: SqlForLead
     except ShareliteError as problem:
         version = problem.version if isinstance(problem, StatementRejected) else None
         rejection = Rejection(problem.code, str(problem), problem.errors)
-        failure = LeaderFailure(rejection, version, getattr(problem, "retry_after", None))
+        failure = LeaderFailure(rejection, version, problem.retry_after)
     if transaction is not None and transaction.ended is None:
         state = TransactionState(transaction.id, transaction.version, transaction.writing)
     return SqlFromLeader(node.visible_index, response, outcome, state, failure)

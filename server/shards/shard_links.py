@@ -171,8 +171,7 @@ class ShardLinks:
             answer = await handler(msgspec.msgpack.decode(frame.message, type=message_type))
             reply = AnswerFrame(0, Raw(msgspec.msgpack.encode(answer)))
         except ShareliteError as problem:
-            retry_after = getattr(problem, "retry_after", None)
-            reply = ErrorFrame(0, problem.code, str(problem), retry_after, PortableError.of(problem))
+            reply = ErrorFrame(0, problem.code, str(problem), problem.retry_after, PortableError.of(problem))
         except Exception:
             logger.exception("a request of another shard failed", extra={"request": frame.name})
             reply = ErrorFrame(0, INTERNAL, f"internal error on shard {self.me}; see its log")

@@ -99,7 +99,7 @@ def body(code: str, message: str, errors: tuple[ValidationError, ...] = (), **ex
 def response(problem: ShareliteError, **extra: Any) -> Response:
     if isinstance(problem, StatementRejected | MutationForbidden):
         extra["version"] = problem.version
-    error = plain(problem.code, str(problem), problem.errors, getattr(problem, "retry_after", None), **extra)
+    error = plain(problem.code, str(problem), problem.errors, problem.retry_after, **extra)
     if isinstance(problem, Misrouted):
         error.status_code = STATUS["misdirected"]  # a proxy can tell by the status that another shard may answer
     return error

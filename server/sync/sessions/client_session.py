@@ -300,7 +300,7 @@ class ClientSession:
         self.in_flight -= 1
         if isinstance(outcome, NotProcessed):
             rejection = Rejection(outcome.code, str(outcome))
-            retry_after = getattr(outcome, "retry_after", None) or 0.0  # without it, a rejection is final
+            retry_after = outcome.retry_after or 0.0  # without it, a rejection is final
             self._answers.append((self.cursor, session_messages.rejected(id, self.cursor, rejection, retry_after)))
         elif isinstance(outcome, ShareliteError):
             self.goodbye(outcome)
@@ -341,7 +341,7 @@ class ClientSession:
         self._accept_own_commits(until=math.inf)
 
     def goodbye(self, problem: ShareliteError, retry_after: float | None = None) -> None:
-        self._end(problem.code, str(problem), retry_after or getattr(problem, "retry_after", None))
+        self._end(problem.code, str(problem), retry_after or problem.retry_after)
 
     def shut_down(self, retry_after: float) -> None:
         """End the session because the server shuts down."""
