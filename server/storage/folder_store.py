@@ -39,21 +39,26 @@ def is_same_store(address: str, other: str) -> bool:
         location = parse_address(address)
         if location.bucket:
             return (location.endpoint or "").rstrip("/"), location.bucket, location.prefix
-        return os.path.normcase(os.path.realpath(address.removeprefix("file://")))
+        existing, missing = _split_folder(address)
+        state = existing.stat()
+        return state.st_dev, state.st_ino, missing
 
     try:
         return place(address) == place(other)
-    except ObjectStoreError:  # reported when the store is used
+    except (ObjectStoreError, OSError):  # reported when the store is used
         return False
 
 
 def shares_disk(address: str, path: Path) -> bool:
     """Whether a store is a folder on the same file system as an existing path. The folder need not exist yet."""
-    if parse_address(address).bucket:
-        return False
-    folder = Path(address.removeprefix("file://")).absolute()
-    existing = next((each for each in (folder, *folder.parents) if each.exists()), None)
-    return existing is not None and existing.stat().st_dev == path.stat().st_dev
+    return not parse_address(address).bucket and _split_folder(address)[0].stat().st_dev == path.stat().st_dev
+
+
+def _split_folder(address: str) -> tuple[Path, Path]:
+    """The part of a folder's path that exists, and the rest."""
+    folder = Path(os.path.abspath(address.removeprefix("file://")))
+    existing = next((each for each in (folder, *folder.parents) if each.exists()), folder)
+    return existing, folder.relative_to(existing)
 
 
 class FolderStore:
