@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from ..cluster.single_node import PendingReplication, ReplicationResult
 from ..common.errors import (
+    Damaged,
     DiskFull,
     MutationOutcomeUnknown,
     NotLeading,
@@ -53,6 +54,11 @@ class InThread(Protocol):
     """Runs a function on a worker thread, and does not return or raise before the function has."""
 
     def __call__(self, function: Callable[..., T], /, *args: object) -> Coroutine[Any, Any, T]: ...
+
+
+class RepairPostponed(Damaged):
+    """A dry run has found damage, so nothing of its batch was logged. The project must close to be repaired, because
+    Windows cannot move a file that readers have open."""
 
 
 class BatchResult(Struct, frozen=True):
@@ -486,7 +492,10 @@ class WritePipeline:
     def _repair_data(self, problem: apsw.Error) -> None:
         if not is_damage(problem):
             raise problem
-        self._files.rebuild(describe_file_error(problem))
+        try:
+            self._files.rebuild(describe_file_error(problem))
+        except PermissionError as in_use:
+            raise RepairPostponed(str(self._databases.data_path), "cannot be replaced while it is open") from in_use
 
     def _commit(self, prepared: PreparedEntry, superseded: type[NotProcessed] = NotLeading) -> None:
         """Replicate a single entry outside a batch, on this thread. Raises the reason if it was not committed."""
