@@ -25,6 +25,7 @@ from websockets.protocol import OPEN
 
 from ..api.http import error_responses
 from ..api.http.request_body import DISCARD_BODY
+from ..api.http.shard_gate import SET_ADDRESS
 from ..api.websocket.live_connection import TRY_SEND
 from ..common.connection_limit import (
     HEAD_SECONDS,
@@ -145,6 +146,7 @@ class HttpProtocol(HttpToolsProtocol):
 
     def on_message_begin(self) -> None:
         super().on_message_begin()
+        self.scope[SET_ADDRESS] = partial(self._limit.set_address, self.transport)  # type: ignore[literal-required]
         self._in_head = True
         self._wait_for_head()
 
@@ -251,6 +253,7 @@ class WebsocketProtocol(WebSocketsSansIOProtocol):
         super().handle_connect(event)
         if not self.close_sent:
             self.scope["extensions"][TRY_SEND] = {"send": self._try_send}
+            self.scope[SET_ADDRESS] = partial(self._limit.set_address, self.transport)  # type: ignore[literal-required]
 
     async def send(self, message: Any) -> None:
         await super().send(message)

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Callable
+from contextlib import suppress
+from functools import lru_cache
 from ipaddress import IPv6Address, IPv6Network
 
 #: Length of the accept queue.
@@ -54,14 +56,20 @@ class ConnectionLimit:
 
     def add(self, transport: asyncio.Transport, address: str) -> None:
         """Count a new connection. This may abort it, or another one."""
-        name = str(IPv6Network((IPv6Address(address).packed, 64), strict=False)) if _is_ipv6(address) else address
-        origin = self._origin_of[transport] = self._origins.setdefault(name, _Origin(name))
+        origin = self._enter(transport, _origin_name(address))
         origin.idle[transport] = None
         if len(self._origin_of) > self._limit:
             largest = max(origin, *self._origins.values(), key=len)
             surplus = next(iter(largest.idle)) if largest.idle else next(reversed(largest.busy))
             self.remove(surplus)
             surplus.abort()
+
+    def set_address(self, transport: asyncio.Transport, address: str) -> None:
+        """Count a router's connection for the client whose request it carries."""
+        name = _origin_name(address)
+        if transport in self._origin_of and self._origin_of[transport].name != name:
+            self._leave(transport)
+            self._enter(transport, name).busy[transport] = None
 
     def set_busy(self, transport: asyncio.Transport, is_busy: bool) -> None:
         """A busy connection has a request in progress, or is a websocket."""
@@ -104,6 +112,13 @@ class ConnectionLimit:
 
     def remove(self, transport: asyncio.Transport) -> None:
         self._forget_buffers(transport)
+        self._leave(transport)
+
+    def _enter(self, transport: asyncio.Transport, name: str) -> _Origin:
+        origin = self._origin_of[transport] = self._origins.setdefault(name, _Origin(name))
+        return origin
+
+    def _leave(self, transport: asyncio.Transport) -> None:
         if (origin := self._origin_of.pop(transport, None)) is not None:
             origin.idle.pop(transport, None)
             origin.busy.pop(transport, None)
@@ -111,6 +126,11 @@ class ConnectionLimit:
                 del self._origins[origin.name]
 
 
-def _is_ipv6(address: str) -> bool:
-    """One subscriber has a whole /64 network of these. An IPv4 client of an IPv6 socket is `::ffff:1.2.3.4`."""
-    return ":" in address and "." not in address
+@lru_cache(4096)
+def _origin_name(address: str) -> str:
+    """One subscriber has a whole /64 network of IPv6 addresses. An IPv4 client of an IPv6 socket is `::ffff:1.2.3.4`.
+    A proxy can name a client by other text than an address."""
+    if ":" in address and "." not in address:
+        with suppress(ValueError):
+            return str(IPv6Network((IPv6Address(address).packed, 64), strict=False))
+    return address

@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
-from websockets.exceptions import InvalidStatus
-from websockets.sync.client import connect
+from websockets.exceptions import ConnectionClosedError, InvalidStatus
+from websockets.sync.client import ClientConnection, connect
 
+from sharelite.config import Limits
+from sharelite.shards.router_trust import sign_client
 from sharelite.shards.shard_client import MESSAGES_PATH, SIGNATURE_HEADER
-from tests.support.in_process_shards import InProcessShards, in_process_shards
+from tests.support.in_process_shards import SHARDS_KEY, InProcessShards, in_process_shards
+from tests.support.server_thread import TIMEOUT
+from tests.support.waiting import wait_for
 
 
 @pytest.fixture(scope="module")
@@ -36,6 +42,23 @@ def test_a_refused_websocket_logs_no_error(shards: InProcessShards, caplog: pyte
 
 def test_a_shard_creates_no_project_in_a_workspace_of_another_shard(shards: InProcessShards) -> None:  # K22
     assert shards[0].http.post(f"/v1/workspaces/{shards.workspace(1)}/projects", json={}).status_code == 421
+
+
+def test_a_client_that_fills_a_shard_through_a_router_keeps_nobody_out(tmp_path: Path) -> None:  # W10
+    with in_process_shards(tmp_path, 1, limits=Limits(connections=8)) as shards, ExitStack() as sockets:
+        url = shards[0].address(shards.project(shards.workspace(0)))
+        shards[0].http.close()
+        wait_for(lambda: not shards[0].connections)
+
+        def connect_as(address: str) -> ClientConnection:
+            headers = {"sharelite-client": sign_client(SHARDS_KEY, 0, "http", address).decode()}
+            return sockets.enter_context(connect(url, additional_headers=headers))
+
+        hostile = [connect_as("6.6.6.6") for _ in range(8)]
+
+        assert connect_as("203.0.113.7").ping().wait(TIMEOUT)
+        with pytest.raises(ConnectionClosedError, match="no close frame"):
+            hostile[-1].recv(TIMEOUT)
 
 
 def test_a_shard_finds_the_owner_of_each_slot(shards: InProcessShards) -> None:

@@ -17,6 +17,9 @@ from ...shards.shard_links import InShard
 from . import request_body
 from .backend import Backend, backend
 
+#: Scope key of our HTTP server: a function that counts the connection towards the limits of another address.
+SET_ADDRESS = "sharelite.set_address"
+
 
 class ShardGate:
     """ASGI middleware."""
@@ -57,6 +60,8 @@ class ShardGate:
                 scheme, address = client
                 scope["scheme"] = scheme if scope["type"] == "http" else scheme.replace("http", "ws")
                 scope["client"] = address, 0
+                if SET_ADDRESS in scope:
+                    scope[SET_ADDRESS](address)
                 return
 
     async def _answer(self, request: Request, expected: str) -> Response:
