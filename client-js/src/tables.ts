@@ -19,3 +19,4 @@ export { NDJSON, readSqlLines } from './on-demand/sql-lines.js';
 
 export { openDatabaseFile, type DatabaseFile } from './on-demand/database-file.js';
 export { openOnDemandStore, type OnDemandStore } from './on-demand/on-demand-store.js';
+export { insertsOf, lookupCells } from './on-demand/planned-edits.js';

@@ -1,19 +1,19 @@
 /** A row that is being entered. It is not in a draft, because a row cannot exist before it has its key. */
-import type { Key, Tree } from '../api.js';
+import type { Tree } from '../api.js';
 import { quoted } from '../capture/quote-sql.js';
 import type { Branch, Leaf, Table } from '../contract/model.js';
 import { where } from '../contract/read-statements.js';
 import { isObject, pointerOf } from '../contract/trees-to-rows.js';
-import type { Operation } from '../core/core-types.js';
 import { StoreError } from '../errors.js';
 import { KEY_GENERATORS } from '../forms/key-generators.js';
+import { insertsOf } from '../on-demand/planned-edits.js';
 import { columnSegments } from '../paths/build-paths.js';
 import { valueAt } from '../paths/list-position.js';
 import type { ListPlace } from '../paths/place.js';
 import { sqlOf } from '../contract/contract-schema.js';
 import { defaultOf, type LayoutPart } from './layout.js';
 import { GENERAL, INPUT_ERROR, type PanelSession } from './panel-session.js';
-import { isKeyValue, isWithin, pathOf, valueIn, type Gesture, type Rows } from './rows.js';
+import { isWithin, pathOf, valueIn, type Gesture, type Rows } from './rows.js';
 
 export class NewRow implements Rows {
   readonly isNew = true;
@@ -164,22 +164,4 @@ export function generatedKey({ own, root }: Table): Leaf | undefined {
 export function opaqueKey(table: Table): Leaf | undefined {
   const key = generatedKey(table);
   return key && (/(^|_)(uu)?id$|Id$/.test(key.name) || key.schema.readOnly || key.schema.format) ? key : undefined;
-}
-
-/** The inserts of a row and its nested lists, for `OnDemandStore.prepare`. The tree need not be valid. */
-function insertsOf(table: Table, parent: Key, tree: Tree): Operation[] {
-  const cells = Object.fromEntries(
-    table.root.leaves.flatMap(({ column }) => {
-      const value = valueAt(tree, column);
-      return isKeyValue(value) ? [[column, value] as const] : [];
-    }),
-  );
-  const key = [...parent, ...table.own.map((column) => cells[column] ?? null)];
-  return [
-    ['i', table.name, key, cells],
-    ...table.children.flatMap(({ table: child }) => {
-      const items = valueAt(tree, child.name.slice(table.name.length + 1));
-      return Array.isArray(items) ? items.flatMap((item) => insertsOf(child, key, item)) : [];
-    }),
-  ];
 }

@@ -1,8 +1,7 @@
 /** Edits of rows. Each first loads the rows that the store needs for it. */
 import { useEffect, useReducer, useState, useSyncExternalStore } from 'react';
 import type { Key, Tree, Value } from 'sharelite';
-import type { Operation } from 'sharelite/plugin';
-import { quoted, rowPath, valueAt, type Leaf, type OnDemandStore, type Table } from 'sharelite/tables';
+import { lookupCells, quoted, rowPath, type Leaf, type OnDemandStore, type Table } from 'sharelite/tables';
 import { runSql, type Statement } from '../app/api';
 import { t } from '../app/text';
 import { useProject, type Schema } from '../project/context';
@@ -54,28 +53,6 @@ export function useLoadedRows(onDemand: OnDemandStore | undefined, table: Table,
   return result.error;
 }
 
-/** The values by which other rows can be found: those of references and unique properties. */
-function cellsOf(values: Iterable<[column: string, value: Tree | undefined]>): Record<string, Value> {
-  return Object.fromEntries(
-    [...values].filter((entry): entry is [string, string | number | bigint] =>
-      ['string', 'number', 'bigint'].includes(typeof entry[1]),
-    ),
-  );
-}
-
-/** The inserts of a row and its nested lists. The tree need not be valid. */
-export function insertsOf(table: Table, parent: Key, tree: Tree): Operation[] {
-  const cells = cellsOf(table.root.leaves.map(({ column }) => [column, valueAt(tree, column)]));
-  const key = [...parent, ...table.own.map((column) => cells[column] ?? null)];
-  return [
-    ['i', table.name, key, cells],
-    ...table.children.flatMap(({ table: child }) => {
-      const items = valueAt(tree, child.name.slice(table.name.length + 1));
-      return Array.isArray(items) ? items.flatMap((item) => insertsOf(child, key, item)) : [];
-    }),
-  ];
-}
-
 export async function setProperty(
   onDemand: OnDemandStore,
   table: Table,
@@ -83,7 +60,7 @@ export async function setProperty(
   leaf: Leaf,
   value: Tree,
 ): Promise<void> {
-  await onDemand.prepare([['u', table.name, key, cellsOf([[leaf.column, value]])]]);
+  await onDemand.prepare([['u', table.name, key, lookupCells([[leaf.column, value]])]]);
   onDemand.store.set(propertyPath(rowPath(table, key), leaf), value);
 }
 

@@ -1,9 +1,8 @@
 import type { Key, Tree, Value } from 'sharelite';
 import type { Operation } from 'sharelite/plugin';
-import { renamed, rowPath, tableSince, type Branch, type OnDemandStore, type Table } from 'sharelite/tables';
+import { insertsOf, renamed, rowPath, tableSince, type Branch, type OnDemandStore, type Table } from 'sharelite/tables';
 import { queries, runSql } from '../app/api';
 import { t } from '../app/text';
-import { insertsOf } from '../data/editing';
 import { byColumn, cellValue, fromTable, orderBy, whereKey } from '../data/rows';
 import { schemaQuery, type Schema } from '../project/context';
 
