@@ -28,8 +28,9 @@ INT_MAX = 2**63 - 1
 class Column:
     """A column. `kinds` are the accepted JSON types without null. `default` is the stored value that NULL stands for.
 
-    `nullable` means that `type` includes null, so NULL reads as null if the property is required. Without a `type`,
-    NULL reads as an absent property, because a stored JSON null cannot be distinguished from a missing value.
+    `nullable` means that `type` includes null, or that the property is required and accepts any value. NULL then reads
+    as null if the property is required. Otherwise it reads as an absent property, because a stored JSON null cannot be
+    distinguished from a missing value.
     A nullable property needs NULL for null, so its default is stored in new rows, as `stored_default`.
 
     Hidden columns (`_id`, `_order`, `_parent.*`) are not properties and have an empty `path`.

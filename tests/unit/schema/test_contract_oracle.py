@@ -8,7 +8,7 @@ from typing import Any
 
 import apsw
 import jsonschema
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from sharelite.common.model import Row
@@ -30,7 +30,7 @@ def expected_tree(schema: dict[str, Any], row: Row, prefix: str, required: bool)
     cell = row.get(prefix)
     types = [schema["type"]] if isinstance(schema.get("type"), str) else schema.get("type", [])
     if cell is None:
-        return schema["default"] if "default" in schema else None if required and "null" in types else ...
+        return schema["default"] if "default" in schema else None if required and _holds_null(schema) else ...
     if "boolean" in types:
         return {0: False, 1: True}.get(cell, cell)  # type: ignore[arg-type]
     if isinstance(cell, bytes):
@@ -59,7 +59,12 @@ def _demanding(schema: dict[str, Any]) -> bool:
 def _demands(schema: dict[str, Any]) -> bool:
     if schema.get("type") == "object" and "properties" in schema and "additionalProperties" not in schema:
         return _demanding(schema)
-    return "default" not in schema and "null" not in schema.get("type", [])
+    return "default" not in schema and not _holds_null(schema)
+
+
+def _holds_null(schema: dict[str, Any]) -> bool:
+    """Whether NULL reads as null if the property is required. The empty schema is that of Python's `Any`."""
+    return not schema or "null" in schema.get("type", [])
 
 
 @st.composite
@@ -68,7 +73,14 @@ def validation_cases(draw: st.DrawFn) -> Case:
     return contract, draw(rows_of(contract.tables["t"]))
 
 
+def required_any_in_an_optional_object() -> Case:
+    inner = {"type": "object", "properties": {"b": {}}, "required": ["b"]}
+    items = {"type": "object", "properties": {"id": {"type": "string"}, "a": inner}, "required": ["id"]}
+    return Contract.parse({"type": "object", "properties": {"t": {"type": "array", "items": items}}}), {"id": "k"}
+
+
 @given(validation_cases())
+@example(required_any_in_an_optional_object())
 def test_a_row_is_valid_iff_json_schema_accepts_its_tree(case: Case) -> None:  # C4, M11
     contract, row = case
     table = contract.tables["t"]
