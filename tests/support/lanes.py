@@ -21,6 +21,7 @@ PROVIDERS = {
     "subprocess.Popen": "processes",
     "subprocess.run": "processes",
     "pty": "processes",
+    "sharelite.cli.supervisor.shard_process.ShardProcess": "processes",
     "tests.support.in_process_cluster.InProcessCluster": "cluster",
 }
 #: The search follows names into modules with these prefixes. The server's own child processes do not count.

@@ -4,7 +4,8 @@
     child            ◀─ its port ─       ◀─ READY ─
 
 The child binds its own port, so no other program can take it in between. At any time, it may send log lines, or the
-reason why it ends. It exits at once if the parent dies, like a server that is killed.
+reason why it ends. It exits at once if the parent dies, like a server that is killed. While it serves, its event loop
+sends heartbeats, and the parent kills it if they stop: probes from outside reach only the router.
 """
 
 from __future__ import annotations
@@ -37,6 +38,10 @@ PORT = b"P"
 READY = b"R"
 LOG = b"L"
 FAILED = b"F"
+HEARTBEAT = b"H"
+HEARTBEAT_SECONDS = 2.0
+#: Counted instead of timed, because a machine that wakes from sleep has not lost its shards.
+MAX_MISSED_HEARTBEATS = 30
 
 
 class ShardSetup(NamedTuple):
@@ -61,6 +66,7 @@ class ShardProcess:
         self._ended = asyncio.Event()
         self._is_serving = False
         self._reason = ""
+        self._missed_heartbeats = 0
         self._child = ChildProcess(__name__)
         self._child.send(frame_message(pickle.dumps(setup)))
         threading.Thread(target=self._read, name=f"shard {setup.number}", daemon=True).start()
@@ -78,6 +84,17 @@ class ShardProcess:
         self._child.send(frame_message(START))
         await self._answer()
         self._is_serving = True
+        self._expect_heartbeat()
+
+    def _expect_heartbeat(self) -> None:
+        if self._ended.is_set():
+            return
+        if self._missed_heartbeats < MAX_MISSED_HEARTBEATS:
+            self._missed_heartbeats += 1
+            self._loop.call_later(HEARTBEAT_SECONDS, self._expect_heartbeat)
+        else:
+            self._reason = f"it did not respond for {MAX_MISSED_HEARTBEATS * HEARTBEAT_SECONDS:g} s and was killed"
+            self.kill()
 
     async def _answer(self) -> str:
         answer = await self._answers.get()
@@ -115,6 +132,8 @@ class ShardProcess:
             logs.relay(text)
         elif kind == FAILED:
             self._reason = text
+        elif kind == HEARTBEAT:
+            self._missed_heartbeats = 0
         else:
             self._loop.call_soon_threadsafe(self._answers.put_nowait, text)
 
@@ -180,6 +199,11 @@ async def _serve(app: Sharelite, listener: socket.socket, parent: _Parent) -> No
         parent.messages.get()
         server.should_exit = True
 
+    def send_heartbeat() -> None:
+        parent.send(HEARTBEAT)
+        asyncio.get_running_loop().call_later(HEARTBEAT_SECONDS, send_heartbeat)
+
+    send_heartbeat()
     threading.Thread(target=stop_on_request, name="stop", daemon=True).start()
     async with app.running():
         start_listening(listener)
