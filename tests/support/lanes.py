@@ -28,7 +28,8 @@ PROVIDERS = {
 TEST_CODE = ("test_", "conftest.", "tests.", "scripts.", "bench.")
 #: Processor time is a resource too, but only a run shows it.
 SLOW_TESTS = Path(__file__).resolve().parents[1] / "slow_tests.txt"
-SLOW_SECONDS = 0.5
+MAX_CASE_SECONDS = 0.25
+MAX_FUNCTION_SECONDS = 2.0
 
 
 def resources_of(item: pytest.Function) -> set[str]:
@@ -49,12 +50,15 @@ def recorded_slow_tests() -> frozenset[str]:
 
 
 def record_slow_tests(reports: Iterable[pytest.TestReport]) -> None:
-    """Rewrite SLOW_TESTS. The cases of a function count with their mean duration."""
+    """Rewrite SLOW_TESTS. The cases of a function count with their mean duration, and with their sum."""
     durations = defaultdict(list)
     for report in reports:
         durations[name_of(report.nodeid)].append(report.duration)
-    slow = sorted(name for name, seconds in durations.items() if mean(seconds) > SLOW_SECONDS)
-    heading = f"# Written by `make record-slow-tests`: tests that took more than {SLOW_SECONDS} s."
+    slow = sorted(
+        name for name, cases in durations.items() if mean(cases) > MAX_CASE_SECONDS or sum(cases) > MAX_FUNCTION_SECONDS
+    )
+    limits = f"{MAX_CASE_SECONDS:g} s per case, or {MAX_FUNCTION_SECONDS:g} s in all"
+    heading = f"# Written by `make record-slow-tests`: tests that took more than {limits}."
     SLOW_TESTS.write_text("".join(f"{line}\n" for line in (heading, *slow)), "utf-8")
 
 

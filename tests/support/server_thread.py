@@ -49,7 +49,8 @@ class ServerThread:
         self.url = f"http://127.0.0.1:{self.port}"
         self.token = token
         headers = {"authorization": f"Bearer {token}"} if token else {}
-        self.http = httpx.Client(base_url=self.url, headers=headers, timeout=TIMEOUT)
+        # There is no TLS, and loading the certificates would take longer than many tests.
+        self.http = httpx.Client(base_url=self.url, headers=headers, timeout=TIMEOUT, verify=False)
         self._ready = threading.Event()
         self._problem: BaseException | None = None
         self._thread = threading.Thread(target=self._run, name="server")
