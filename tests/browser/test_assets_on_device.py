@@ -52,6 +52,17 @@ ADD = """async (size) => {
   window.added = await assets.add(new File([bytes], 'scan.laz'));
   return added.ref();
 }"""
+#: Downloads a file. Resolves with its size, or null without a URL.
+SIZE = """async (ref) => {
+  while (assets.status(ref).loading) await new Promise((resolve) => setTimeout(resolve, 20));
+  return assets.url(ref) ? (await (await fetch(assets.url(ref))).arrayBuffer()).byteLength : null;
+}"""
+STORED_URLS = """async () => {
+  const resultOf = (request) => new Promise((resolve) => { request.onsuccess = () => resolve(request.result) });
+  const { name } = (await indexedDB.databases()).find(({ name }) => name.endsWith('assets and urls'));
+  const db = await resultOf(indexedDB.open(name));
+  return resultOf(db.transaction('urls').objectStore('urls').count()).finally(() => db.close());
+}"""
 UNSENT = """async () => (await copy()).unsent.flatMap(({ asset, reason }) =>
   Object.entries(asset?.files ?? {}).map(([path, { size }]) => [path, size, reason?.code ?? null]))"""
 UNSENT_EDITS = "copy().then(({ unsent }) => JSON.stringify(unsent.map(({ mutation }) => mutation)))"
@@ -112,7 +123,7 @@ class Site:
         page = self.window(browser, user)
         page.evaluate("store.set(`layer/${store.status.user}`, {}).confirmed")
         with self.network.cut():
-            page.evaluate("void store.set('layer/stored', {})")
+            page.evaluate("void store.set(`layer/offline-${store.status.user}`, {})")
             wait_for(lambda: page.evaluate("copy().then(({ unsent }) => unsent.length)"))
         reconnect(page)
         return page
@@ -178,6 +189,31 @@ def test_a_folder_dropped_offline_reaches_others_after_a_restart(site: Site, tmp
         reconnect(other)
         assert wait_for(lambda: other.evaluate(LOAD)) == SIZES
         wait_for(lambda: page.evaluate(UNSENT) == [])
+
+
+@pytest.mark.parametrize("end", ["expiry", "lost access", "deleted copy"])
+def test_a_page_that_starts_offline_reads_the_files_in_the_cache(site: Site, end: str) -> None:  # B22
+    with site.browser() as browser:
+        first = site.stored_window(browser, "bob")
+        site.stored_window(browser, "cy").close()
+        ref = first.evaluate(ADD, 10)
+        wait(first, "assets.status(ref).state === 'ready'", ref)
+        assert first.evaluate(SIZE, ref) == 10
+        wait_for(lambda: first.evaluate(STORED_URLS) == 1)
+        with site.network.cut():
+            assert site.window(browser, "cy").evaluate(SIZE, ref) is None
+            assert site.window(browser, "bob").evaluate(SIZE, ref) == 10
+            if end == "expiry":
+                late = site.window(browser, "bob")
+                late.evaluate("() => { const { now } = Date; Date.now = () => now() + 30 * 86_400_000 }")
+                assert late.evaluate(SIZE, ref) is None
+                return
+        reconnect(first)
+        if end == "lost access":
+            site.admin.do("DELETE", f"projects/{site.project}/members/bob")
+        else:
+            first.evaluate("copy().then((found) => found.delete())")
+        wait_for(lambda: first.evaluate(STORED_URLS) == 0)
 
 
 def test_one_window_uploads_and_another_continues(site: Site) -> None:  # B19

@@ -2,6 +2,7 @@
 import type { Status, Store, Unsubscribe } from '../api.js';
 import { sameTree } from '../bindings/same.js';
 import { Callbacks } from '../callbacks.js';
+import { StoredAssets } from '../device/stored-assets.js';
 import { invalid, notFound, report, StoreError } from '../errors.js';
 import { memo } from '../memo.js';
 import { findHost, type PluginHost } from '../store/plugin-host.js';
@@ -63,12 +64,14 @@ class ProjectAssets implements Assets {
     const onChange = (id: string): void => this.changed(id);
     if (host !== undefined) {
       const { http, platform, channel } = host;
-      this.server = new AssetServer(http, (store as Store).project);
-      const remote = new RemoteAssets(this.server, platform.timers, onChange);
+      const { project } = store as Store;
+      const stored = channel && new StoredAssets(channel.copy, project);
+      this.server = new AssetServer(http, project);
+      const remote = new RemoteAssets(this.server, platform.timers, onChange, stored);
       const sender = new PieceSender(this.server, store, platform);
       const onSent = (id: string): Promise<void> => remote.refresh(id);
       this.remote = remote;
-      this.local = new Uploads({ store: store as Store, channel, platform, sender, onChange, onSent });
+      this.local = new Uploads({ store, channel, stored, platform, sender, onChange, onSent });
     } else {
       const viewer = store as unknown as LazyViewer;
       const source = viewer.source as ServerSource | FolderSource | undefined;

@@ -1,4 +1,6 @@
 /** What the server has said about assets. Asks in batches, polls the missing ones, and renews URLs (SPEC S33, S34). */
+import type { StoredAssets } from '../device/stored-assets.js';
+import { report } from '../errors.js';
 import { memo } from '../memo.js';
 import type { Timers } from '../sync/timers.js';
 import type { AssetServer } from './asset-server.js';
@@ -30,7 +32,7 @@ interface Entry extends RemoteAsset {
   delay: number;
   /** Counts requests, so that a late answer does not replace a newer one. */
   requests: number;
-  /** The user's rights have changed since the URL was signed. */
+  /** The user's rights may have changed since the URL was signed. */
   isOutdated: boolean;
 }
 
@@ -45,6 +47,7 @@ export class RemoteAssets {
     private readonly server: AssetServer,
     private readonly timers: Timers,
     private readonly onAnswer: (id: string) => void,
+    private readonly stored?: Pick<StoredAssets, 'findUrls' | 'setUrls'>,
   ) {}
 
   known(id: string): RemoteAsset | undefined {
@@ -141,15 +144,17 @@ export class RemoteAssets {
   private async ask(entries: readonly Entry[]): Promise<void> {
     const requests = entries.map((entry) => ++entry.requests);
     for (const entry of entries) entry.due = Infinity;
+    const ids = entries.map(({ id }) => id);
     let found: AssetInfo[] = [];
     let error: AssetStatus['error'];
     try {
-      found = await this.server.find(entries.map(({ id }) => id));
+      found = await this.server.find(ids);
     } catch (failure) {
       error = reasonOf(failure);
     }
-    for (const [at, entry] of entries.entries()) {
-      if (this.isClosed || entry.requests !== requests[at]) continue;
+    if (!isFinal(error)) found = await this.storedUrls(ids);
+    const current = entries.filter((entry, at) => !this.isClosed && entry.requests === requests[at]);
+    for (const entry of current) {
       this.update(
         entry,
         found.find(({ id }) => id === entry.id),
@@ -158,15 +163,26 @@ export class RemoteAssets {
       if (entry.watchers > 0) this.want(entry);
       this.onAnswer(entry.id);
     }
+    // If the device is full or denies storage, only a later start without a network misses them.
+    if (isFinal(error) && !this.isClosed) this.stored?.setUrls(current).catch(() => undefined);
+  }
+
+  /** The URLs that earlier pages were given, and that have not expired (SPEC B22). */
+  private async storedUrls(ids: readonly string[]): Promise<AssetInfo[]> {
+    const found = (await this.stored?.findUrls(ids).catch(report)) ?? [];
+    return found.filter(({ expires }) => (expires ?? Infinity) > this.timers.now());
   }
 
   private update(entry: Entry, info: AssetInfo | undefined, error: AssetStatus['error']): void {
     const now = this.timers.now();
     entry.isAnswered = true;
     entry.error = error;
-    if (error === undefined || DENIED_CODES.includes(error.code)) {
+    if (isFinal(error)) {
       if (!this.keepsUrl(entry, info)) entry.info = info;
       entry.isOutdated = false;
+    } else if (entry.info === undefined && info !== undefined) {
+      entry.info = info;
+      entry.isOutdated = true;
     }
     if (error !== undefined || entry.info?.url === undefined) {
       entry.delay = Math.min(MAX_POLL_MS, Math.max(FIRST_POLL_MS, entry.delay * 2));
@@ -184,6 +200,11 @@ export class RemoteAssets {
     const isSameNode = old.url!.startsWith(`${this.server.http.servers.base}/`);
     return isSameNode && info.expires > old.expires && this.timers.now() < old.expires - RENEW_MARGIN_MS;
   }
+}
+
+/** Whether the server has said which URLs the user may have. */
+function isFinal(error: AssetStatus['error']): boolean {
+  return error === undefined || DENIED_CODES.includes(error.code);
 }
 
 /** Not `instanceof StoreError`: in a page without a bundler, the store's script has a class of its own. */

@@ -13,7 +13,7 @@ import { LocalUrls } from './local-urls.js';
 import type { HashedAsset } from './asset-content.js';
 import type { PieceSender } from './piece-sender.js';
 import { reasonOf } from './remote-assets.js';
-import { ASSETS_TOPIC, StoredAssets, type StoredAsset } from '../device/stored-assets.js';
+import { ASSETS_TOPIC, type StoredAsset, type StoredAssets } from '../device/stored-assets.js';
 
 /** Milliseconds for which local URLs outlive their upload, so that loaders that have just got one can finish. */
 const REVOKE_AFTER_MS = 60_000;
@@ -43,8 +43,10 @@ export interface Upload extends HashedAsset {
 }
 
 export interface UploadsParts {
-  store: Pick<Store, 'status' | 'project'>;
+  store: Pick<Store, 'status'>;
+  /** Both are undefined without `device`. */
   channel: WindowChannel | undefined;
+  stored: StoredAssets | undefined;
   platform: Pick<DevicePlatform, 'timers' | 'locks'>;
   sender: PieceSender;
   onChange(id: string): void;
@@ -61,10 +63,9 @@ export class Uploads {
   private isClosed = false;
 
   constructor(private readonly parts: UploadsParts) {
-    const { channel, store } = parts;
-    if (channel === undefined) return;
-    const stored = new StoredAssets(channel.copy, store.project);
+    const { channel, stored } = parts;
     this.stored = stored;
+    if (channel === undefined || stored === undefined) return;
     channel.listen(ASSETS_TOPIC, (data) => {
       const { type, id } = data as WindowMessage;
       this.queue(async () => (type === 'discarded' ? this.release(id) : this.adopt(await stored.find(id)))).catch(

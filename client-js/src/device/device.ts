@@ -28,6 +28,7 @@ import { waitForCurrentContract } from './current-contract.js';
 import { Inbox } from './inbox.js';
 import { SharedConnection } from './shared-connection.js';
 import { isRefusedSelection, isSameSelection } from './shared-selection.js';
+import { deleteAssetUrls } from './stored-assets.js';
 import { Windows } from './windows.js';
 import type { Channel, DevicePlatform } from './device-platform.js';
 
@@ -284,7 +285,10 @@ export class Device implements RowSource, Journal {
       if (connection === 'closed') this.close();
       if (connection !== 'offline') return;
       // The user may not read the project any more.
-      if (error !== denied && DENIED_CODES.includes(error?.code ?? '')) this.copy.port.send({ type: 'denied' });
+      if (error !== denied && DENIED_CODES.includes(error?.code ?? '')) {
+        this.copy.port.send({ type: 'denied' });
+        deleteAssetUrls(store.channel!.copy).catch(report);
+      }
       denied = error;
       if (pending > 0 && !isPersistenceRequested) void globalThis.navigator?.storage?.persist?.();
       isPersistenceRequested ||= pending > 0;

@@ -1,18 +1,22 @@
 /**
- * The assets that wait on this device for their upload, in IndexedDB. The browser copies a Blob there without reading it
- * into memory. Keys begin with the name of the copy on the device, which includes its user.
+ * The assets that wait on this device for their upload, and the signed URLs of those on the server, in IndexedDB. The
+ * browser copies a Blob there without reading it into memory. Keys begin with the name of the copy on the device, which
+ * includes its user.
  */
 import type { UnsentEdit } from '../api.js';
 import { report } from '../errors.js';
 import type { WindowChannel } from '../store/plugin-host.js';
 import { FORMAT } from './device-messages.js';
 import { AssetContent, type FileSizes, type HashedAsset } from '../assets/asset-content.js';
+import type { AssetInfo } from '../assets/assets-api.js';
 
 /** Windows tell each other under this topic which assets they have stored or discarded. */
 export const ASSETS_TOPIC = 'assets';
 const ASSETS = 'assets';
 /** Apart from the assets, because replacing a record would copy its bytes again. */
 const REJECTIONS = 'rejections';
+const URLS = 'urls';
+const STORES = [ASSETS, REJECTIONS, URLS];
 
 type Reason = { code: string; message: string };
 type Key = [copy: string, project: string, id: string];
@@ -62,7 +66,32 @@ export class StoredAssets {
   }
 
   delete(id: string): Promise<void> {
-    return remove(...this.key(id));
+    return change((assets, rejections) => {
+      assets.delete(this.key(id));
+      rejections.delete(this.key(id));
+    });
+  }
+
+  /** The server's last answers that had a URL, by which the browser's cache finds the files. */
+  async findUrls(ids: readonly string[]): Promise<AssetInfo[]> {
+    const found: AssetInfo[] = [];
+    await ifStored('readonly', (_assets, _rejections, urls) => {
+      for (const id of ids) {
+        const reading = urls.get(this.key(id));
+        reading.onsuccess = () => reading.result && found.push(reading.result as AssetInfo);
+      }
+    });
+    return found;
+  }
+
+  /** An answer without a URL deletes the stored one. */
+  setUrls(answers: readonly { id: string; info: AssetInfo | undefined }[]): Promise<void> {
+    return change((_assets, _rejections, urls) => {
+      for (const { id, info } of answers) {
+        if (info?.url === undefined) urls.delete(this.key(id));
+        else urls.put(info, this.key(id));
+      }
+    });
   }
 
   private key(id: string): Key {
@@ -86,16 +115,18 @@ export async function unsentAssets(copy: string): Promise<UnsentEdit[]> {
   }));
 }
 
-export async function deleteAssets(copy: string): Promise<void> {
-  if ((await read(copy)).length > 0) await remove(copy);
+/** Deletes the files and the URLs. */
+export function deleteAssets(copy: string): Promise<void> {
+  return ifStored('readwrite', (...stores) => stores.forEach((store) => void store.delete(below([copy]))));
 }
 
-/** Finds nothing if there is no database, or the browser denies it. */
+export function deleteAssetUrls(copy: string): Promise<void> {
+  return ifStored('readwrite', (_assets, _rejections, urls) => urls.delete(below([copy])));
+}
+
 async function read(...prefix: string[]): Promise<StoredAsset[]> {
-  const db = await open(false).catch(() => undefined);
-  if (db === undefined) return [];
   const found: StoredAsset[] = [];
-  await transact(db, 'readonly', (assets, rejections) => {
+  await ifStored('readonly', (assets, rejections) => {
     const reading = assets.getAll(below(prefix));
     reading.onsuccess = () => {
       for (const { bytes, ...record } of reading.result as AssetRecord[]) {
@@ -108,11 +139,13 @@ async function read(...prefix: string[]): Promise<StoredAsset[]> {
   return found;
 }
 
-function remove(...prefix: string[]): Promise<void> {
-  return change((...stores) => stores.forEach((store) => void store.delete(below(prefix))));
-}
+type Action = (assets: IDBObjectStore, rejections: IDBObjectStore, urls: IDBObjectStore) => void;
 
-type Action = (assets: IDBObjectStore, rejections: IDBObjectStore) => void;
+/** Does nothing if there is no database, or the browser denies it. */
+async function ifStored(mode: IDBTransactionMode, act: Action): Promise<void> {
+  const db = await open(false).catch(() => undefined);
+  if (db !== undefined) await transact(db, mode, act);
+}
 
 async function change(act: Action): Promise<void> {
   return transact(await open(true), 'readwrite', act);
@@ -121,21 +154,21 @@ async function change(act: Action): Promise<void> {
 /** Also closes the connection, so that none is left broken when the user clears the site's data. */
 function transact(db: IDBDatabase, mode: IDBTransactionMode, act: Action): Promise<void> {
   return new Promise<void>((resolve, reject) => {
-    const transaction = db.transaction([ASSETS, REJECTIONS], mode, { durability: 'strict' });
+    const transaction = db.transaction(STORES, mode, { durability: 'strict' });
     // A full device is reported only at the end of the transaction.
     transaction.oncomplete = () => resolve();
     transaction.onabort = () => reject(transaction.error);
     db.onclose = () => reject(new Error('the database was deleted'));
-    act(transaction.objectStore(ASSETS), transaction.objectStore(REJECTIONS));
+    act(transaction.objectStore(ASSETS), transaction.objectStore(REJECTIONS), transaction.objectStore(URLS));
   }).finally(() => db.close());
 }
 
 /** Only a change creates the database, so applications without assets have none. */
 function open(mayCreate: boolean): Promise<IDBDatabase> {
   return new Promise((resolve, reject) => {
-    const opening = indexedDB.open(`${FORMAT} assets`, 1);
+    const opening = indexedDB.open(`${FORMAT} assets and urls`, 1);
     opening.onupgradeneeded = () => {
-      if (mayCreate) for (const name of [ASSETS, REJECTIONS]) opening.result.createObjectStore(name);
+      if (mayCreate) for (const name of STORES) opening.result.createObjectStore(name);
       else opening.transaction!.abort();
     };
     opening.onsuccess = () => resolve(opening.result);
