@@ -18,7 +18,7 @@ from rich.markup import escape
 from . import __version__
 from .common.errors import ShareliteError
 
-#: Commands with their short help. Each lives in the module `cli/<name>.py`, which is imported on first use.
+#: Commands with their short help. Each lives in the module `cli/commands/<name>.py`, which is imported on first use.
 COMMANDS = {
     "serve": "Start a server on a data directory.",
     "route": "Start a router in front of several shards.",
