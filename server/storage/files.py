@@ -29,6 +29,8 @@ from .temporary_files import TemporaryFileVfs
 ConnectionKind = Literal["dry_run", "apply", "read"]
 
 SYNC_CONCURRENCY = 8
+#: Milliseconds that a connection waits for a lock. Even readers must wait while another one recovers a write-ahead log.
+BUSY_MS = 10_000
 #: The page that SQLite never writes, because it uses those bytes for file locks.
 LOCK_PAGE = (1 << 30) // PAGE_SIZE + 1
 #: Bytes copied per step.
@@ -110,7 +112,6 @@ class Files:
             # SQLite keeps savepoints in memory as a list that it scans after each statement. Deleting 20,000 rows of
             # 600 bytes one by one took 80 s; with a temporary file it takes 2 s.
             ("temp_store", "FILE", 1) if role == "dry_run" else ("temp_store", "MEMORY", 2),
-            ("busy_timeout", 10_000, 10_000),
             ("foreign_keys", "ON" if role == "dry_run" else "OFF", int(role == "dry_run")),
             ("recursive_triggers", "ON", 1),
             ("ignore_check_constraints", "ON" if role == "apply" else "OFF", int(role == "apply")),
@@ -143,7 +144,6 @@ class Files:
             ("synchronous", "NORMAL", 1) if self.in_cluster else ("synchronous", "FULL", 2),
             ("cell_size_check", "ON", 1),
             ("temp_store", "MEMORY", 2),
-            ("busy_timeout", 10_000, 10_000),
         ]
         connection = self._open(path, read_only=read_only)
         connection.config(apsw.SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
@@ -159,6 +159,7 @@ class Files:
         """Open a damaged database read-only, ignoring page checksums and unreadable parts of its schema. The caller
         must verify what it reads."""
         connection = apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READONLY)
+        connection.set_busy_timeout(BUSY_MS)
         connection.config(apsw.SQLITE_DBCONFIG_WRITABLE_SCHEMA, 1)
         connection.limit(apsw.SQLITE_LIMIT_LENGTH, LIMITS[apsw.SQLITE_LIMIT_LENGTH])
         connection.pragma("cell_size_check", True)
@@ -174,7 +175,6 @@ class Files:
             ("synchronous", "NORMAL", 1),
             ("cell_size_check", "ON", 1),
             ("temp_store", "MEMORY", 2),
-            ("busy_timeout", 10_000, 10_000),
         ]
         flags = apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE | apsw.SQLITE_OPEN_URI
         connection = self._configure(self._connect(str(path), flags, self.vfs), path, pragmas, create=True)
@@ -219,6 +219,7 @@ class Files:
 
     def _connect(self, name: str, flags: int, vfs: str) -> apsw.Connection:
         connection = apsw.Connection(name, flags=flags, vfs=vfs, statementcachesize=400)
+        connection.set_busy_timeout(BUSY_MS)  # first, because most pragmas read the file
         for limit, value in LIMITS.items():
             connection.limit(limit, value)
         connection.config(apsw.SQLITE_DBCONFIG_DEFENSIVE, 1)
