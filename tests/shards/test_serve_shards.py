@@ -37,7 +37,7 @@ SIGKILL = 9
 class ShardedServer(RunningServer):
     def __init__(self, data: Path, shards: int, *options: str) -> None:
         super().__init__(data, "--shards", str(shards), *options)
-        self.log.unlink(missing_ok=True)
+        self.log.write_bytes(b"")  # on Windows, it cannot be deleted until the last child of a killed server is gone
 
     def logged(self, message: str) -> list[dict[str, Any]]:
         complete = self.log.read_text("utf-8").split("\n")[:-1]
