@@ -44,7 +44,7 @@ CLIENT_LAYERS: Layers = (
     # Opening a store continues the uploads of assets, which also serve viewers, which can open a store.
     ("assets", "store/open-store", "viewer", "worker", "on-demand", "text", "history", "search", "projects"),
     ("bindings",),
-    ("device", "lists", "undo", "assets/asset-content"),
+    ("device", "lists", "undo", "assets/asset-content", "assets/assets-api"),
     ("store", "drafts"),
     ("sync", "reactive", "validate"),
     ("paths",),
