@@ -39,7 +39,9 @@ def project(server: RunningServer, name: str, columns: int = 10, workspace: str 
 
 
 def filled_project(server: RunningServer, workspace: str, settings: object, changes: object) -> str:
-    status, answer = server.request("POST", f"/v1/workspaces/{workspace}/projects", settings)
+    # The short path also works with the commits before workspaces, which `bench.compare` may start.
+    path = "/v1/projects" if workspace == DEFAULT_WORKSPACE else f"/v1/workspaces/{workspace}/projects"
+    status, answer = server.request("POST", path, settings)
     assert status == 201, answer
     mutate(server, answer["id"], changes)
     return str(answer["id"])
