@@ -153,8 +153,10 @@ export class RemoteAssets {
       error = reasonOf(failure);
     }
     if (!isFinal(error)) found = await this.storedUrls(ids);
-    const current = entries.filter((entry, at) => !this.isClosed && entry.requests === requests[at]);
-    for (const entry of current) {
+    const answered: Entry[] = [];
+    for (const [at, entry] of entries.entries()) {
+      if (this.isClosed || entry.requests !== requests[at]) continue;
+      answered.push(entry);
       this.update(
         entry,
         found.find(({ id }) => id === entry.id),
@@ -164,7 +166,7 @@ export class RemoteAssets {
       this.onAnswer(entry.id);
     }
     // If the device is full or denies storage, only a later start without a network misses them.
-    if (isFinal(error) && !this.isClosed) this.stored?.setUrls(current).catch(() => undefined);
+    if (isFinal(error) && !this.isClosed) this.stored?.setUrls(answered).catch(() => undefined);
   }
 
   /** The URLs that earlier pages were given, and that have not expired (SPEC B22). */
