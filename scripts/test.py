@@ -122,10 +122,13 @@ def main() -> int:
 def run_lane(checks: Sequence[Check], environment: Mapping[str, str]) -> list[Result]:
     first, *others = checks
     with ThreadPoolExecutor(1) as pool:
-        beside = pool.map(lambda check: run(check, environment, capture=True), others)
+        beside = {check: pool.submit(run, check, environment, capture=True) for check in others}
         print(f"\n--- {first.name}", flush=True)
         results = [run(first, environment, capture=False)]
-        for result in beside:
+        # This core is free now, and takes the checks that have not begun.
+        taken = {check: run(check, environment, capture=True) for check in reversed(others) if beside[check].cancel()}
+        for check in others:
+            result = taken.get(check) or beside[check].result()
             print(f"\n--- {result.check.name}\n{result.output}", end="", flush=True)
             results.append(result)
     return results
