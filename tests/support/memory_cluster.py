@@ -207,7 +207,7 @@ class MemoryPort:
 
 
 class MemoryCluster:
-    """Nodes that share one log. The first node leads as soon as a majority has started."""
+    """Nodes that share one log. The first node is the first leader, in whatever order the nodes start."""
 
     def __init__(self, *nodes: str) -> None:
         self.lock = threading.RLock()
@@ -375,7 +375,8 @@ class MemoryCluster:
         has_majority = len(reachable) > len(self._members) // 2
         if self.leader is not None and (self.leader not in reachable or not has_majority):
             self._step_down()
-        if self.leader is None and has_majority:
+        awaits_first_node = self.term == 0 and next(iter(self._ports)) not in reachable
+        if self.leader is None and has_majority and not awaits_first_node:
             self.lead(reachable[0])
         self._catch_up()
         self._notify_roles()

@@ -127,6 +127,13 @@ def test_an_owner_that_raises_is_notified_once() -> None:
     assert [one[0] for one in failing.events[-1:]] == ["failed"]
 
 
+def test_the_first_node_leads_even_if_it_starts_last() -> None:
+    cluster = MemoryCluster("a", "b", "c")
+    for node in "cba":
+        cluster.port(node).start(Listener())
+    assert (cluster.leader, cluster.term) == ("a", 1)
+
+
 def test_records_are_limited_in_size() -> None:
     cluster, _ = cluster_of("a")
     with pytest.raises(TooLarge):
