@@ -22,8 +22,10 @@ from ..platforms import system
 
 #: Requested size in bytes of the socket's buffer in each direction.
 BUFFER_BYTES = 4 << 20
-#: Bytes written or read at once.
-IO_BYTES = 1 << 20
+#: Bytes written at once.
+WRITE_BYTES = 1 << 20
+#: Bytes read at once. `recv` allocates this much first, and from 128 KiB on glibc maps new memory for it each time.
+READ_BYTES = 120 << 10
 #: Maximum bytes of a message. The largest value of SQLite (64 MiB) fits in as base64.
 MAX_MESSAGE_BYTES = 128 << 20
 _LENGTH = 4
@@ -92,7 +94,7 @@ class SocketWriter:
         """Send waiting data; True if none is left."""
         with self._lock:
             while self._buffer:
-                sent = self._try_send(bytes(self._buffer[:IO_BYTES]))
+                sent = self._try_send(bytes(self._buffer[:WRITE_BYTES]))
                 if not sent:
                     return False
                 del self._buffer[:sent]
@@ -184,9 +186,9 @@ class ChildProcess:
         selector.modify(self._socket, selectors.EVENT_READ | writes)
         try:
             if self._wake in ready:
-                self._wake.recv(IO_BYTES)
+                self._wake.recv(READ_BYTES)
             if self._socket in ready:
-                data = self._socket.recv(IO_BYTES)
+                data = self._socket.recv(READ_BYTES)
                 received += data
                 return bool(data)
         except BlockingIOError:

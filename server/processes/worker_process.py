@@ -28,7 +28,7 @@ from msgspec import Struct
 
 from ..common.errors import ShareliteError, Unavailable
 from ..platforms import system
-from .child_process import IO_BYTES, MAX_MESSAGE_BYTES, ChildProcess, frame_message, split_messages
+from .child_process import MAX_MESSAGE_BYTES, READ_BYTES, ChildProcess, frame_message, split_messages
 
 logger = logging.getLogger(__name__)
 
@@ -502,7 +502,7 @@ class _Server:
     def _read(self) -> bytes:
         while (message := next(split_messages(self._received), None)) is None:
             try:
-                data = self._socket.recv(IO_BYTES)
+                data = self._socket.recv(READ_BYTES)
             except ConnectionResetError:  # Windows: the server was killed
                 data = b""
             if not data:

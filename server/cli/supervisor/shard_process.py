@@ -24,7 +24,7 @@ from ...app import InShard, ShardTable, Sharelite, create_app
 from ...common import logs
 from ...common.errors import ShareliteError
 from ...platforms import system
-from ...processes.child_process import IO_BYTES, ChildProcess, frame_message, split_messages
+from ...processes.child_process import READ_BYTES, ChildProcess, frame_message, split_messages
 from ..command_failed import CommandFailed
 from ..http_server import HttpServer, uvicorn_config
 from ..server_setup import bind_socket, data_directory_errors, start_listening, tune
@@ -150,7 +150,7 @@ class _Parent:
     def _read(self) -> None:
         received = bytearray()
         try:
-            while data := self._socket.recv(IO_BYTES):
+            while data := self._socket.recv(READ_BYTES):
                 received += data
                 for message in split_messages(received):
                     self.messages.put(message)

@@ -12,9 +12,8 @@ from ..cluster_config import CannotListen
 from .message_guard import SafetyViolation
 from .poller import READ, WRITE, Poller
 
-#: Bytes per read before and after authentication, and per event.
+#: Bytes per read before authentication, and per event.
 HANDSHAKE_CHUNK = 2 << 10
-CHUNK = 256 << 10
 MAX_READ = 1 << 20
 
 

@@ -16,11 +16,12 @@ from dataclasses import dataclass
 
 import msgpack
 
+from ...processes.child_process import READ_BYTES
 from ..peer_tls import ConnectionRejected, PeerCredentials, PeerSession
 from ..raft_port import Member
 from .message_guard import Message
 from .poller import READ, Poller
-from .tcp_connection import CHUNK, TcpConnection, configure_socket, listening_socket
+from .tcp_connection import TcpConnection, configure_socket, listening_socket
 
 logger = logging.getLogger(__name__)
 
@@ -238,7 +239,7 @@ class Transport:
                 return
             for former in [former for former in self._in if former.peer and former.peer.id == peer.id]:
                 former.connection.close()  # a node has one connection
-            incoming.connection.read_size = CHUNK
+            incoming.connection.read_size = READ_BYTES
             incoming.peer = peer
             incoming.last_received = self._now()
             self.incarnations[peer.node] = max(peer.incarnation, self.incarnations.get(peer.node, 0))
