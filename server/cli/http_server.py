@@ -99,12 +99,11 @@ class HttpProtocol(HttpToolsProtocol):
         self._head_bytes = 0
         #: Bytes of the requests that have no complete response yet.
         self._received = 0
-        self._head_timer: asyncio.TimerHandle | None = None
+        self._head_timer = self.loop.call_later(HEAD_SECONDS, transport.close)
         self._body_timer: asyncio.TimerHandle | None = None
         self._reader_timer: asyncio.TimerHandle | None = None
         super().connection_made(transport)
         transport.set_protocol(_LimitedReads(self, self._read_buffer))
-        self._wait_for_head()
         self._limit.add(transport, self.client[0] if self.client else "")
 
     def connection_lost(self, exc: Exception | None) -> None:
@@ -119,7 +118,6 @@ class HttpProtocol(HttpToolsProtocol):
         return FIRST_READ_BYTES if self._received < FIRST_READ_BYTES else READ_BYTES
 
     def data_received(self, data: bytes) -> None:
-        self._unset_keepalive_if_required()
         self._received += len(data)
         while data and not self.transport.is_closing():
             available = self._max_head_bytes - self._head_bytes if self._in_head else len(data)
@@ -148,11 +146,12 @@ class HttpProtocol(HttpToolsProtocol):
         super().on_message_begin()
         self.scope[SET_ADDRESS] = partial(self._limit.set_address, self.transport)  # type: ignore[literal-required]
         self._in_head = True
-        self._wait_for_head()
 
     def on_headers_complete(self) -> None:
+        """Only this stops the timers of a waiting connection. In uvicorn any byte does, even an empty line."""
         self._in_head = False
         self._limit.set_busy(self.transport, True)
+        self._unset_keepalive_if_required()
         self._cancel(self._head_timer)
         super().on_headers_complete()
 
@@ -211,7 +210,6 @@ class HttpProtocol(HttpToolsProtocol):
         if not self._should_upgrade():
             self._reject("426 Upgrade Required", "bad_request", "connections can only be upgraded to websocket")
             return
-        self._cancel(self._head_timer)
         self.handle_websocket_upgrade()
         if rest:
             self.transport.get_protocol().data_received(rest)  # type: ignore[attr-defined]
@@ -222,10 +220,6 @@ class HttpProtocol(HttpToolsProtocol):
             head = f"HTTP/1.1 {status}\r\ncontent-type: application/json\r\ncontent-length: {len(body)}\r\n"
             self.transport.write(f"{head}connection: close\r\n\r\n".encode() + body)
             self.transport.close()
-
-    def _wait_for_head(self) -> None:
-        self._cancel(self._head_timer)
-        self._head_timer = self.loop.call_later(HEAD_SECONDS, self.transport.close)
 
     def _cancel(self, timer: asyncio.TimerHandle | None) -> None:
         if timer is not None:
@@ -265,6 +259,11 @@ class WebsocketProtocol(WebSocketsSansIOProtocol):
             return False
         self.transport.write(_text_frame(text))
         return True
+
+    def send_receive_event_to_app(self) -> None:
+        """uvicorn pauses reading at every message, which takes two system calls. Pause only if an earlier one waits."""
+        self.read_paused = self.queue.empty()
+        super().send_receive_event_to_app()
 
     def data_received(self, data: bytes) -> None:
         self._received = self._unprocessed() + len(data)

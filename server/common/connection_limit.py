@@ -11,9 +11,9 @@ from ipaddress import IPv6Address, IPv6Network
 
 #: Length of the accept queue.
 BACKLOG = 2048
-#: Time limit for receiving the head of a request.
+#: Time limit for receiving the head of a connection's first request.
 HEAD_SECONDS = 10.0
-#: Time between two requests.
+#: Time between a response and the head of the next request.
 KEEP_ALIVE_SECONDS = 30
 #: A client that reads nothing of a response for this long is disconnected.
 UNREAD_SECONDS = 60.0

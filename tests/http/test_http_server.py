@@ -9,11 +9,13 @@ from contextlib import asynccontextmanager, closing, suppress
 from typing import Any
 
 import pytest
+from starlette.responses import Response
 from starlette.types import ASGIApp
 from websockets.asyncio.client import connect
 
 from bench.raw import text_frame
 from sharelite.api.websocket.live_connection import TRY_SEND
+from sharelite.cli import http_server
 from sharelite.cli.http_server import HttpServer, uvicorn_config
 from sharelite.cli.server_setup import bind_socket
 from sharelite.config import Limits
@@ -125,6 +127,53 @@ async def running(app: ASGIApp) -> AsyncIterator[tuple[HttpServer, int]]:
         finally:
             server.should_exit = server.force_exit = True
             await task
+
+
+@pytest.mark.parametrize(
+    ("length", "rest"),
+    [(0, b"\r\n"), (0, b"GET / HTTP/1.1\r\nhost:"), (4, b"body")],
+    ids=["empty line", "part of a head", "rest of the body"],
+)
+def test_bytes_after_a_response_do_not_keep_the_connection_open(
+    length: int, rest: bytes, monkeypatch: pytest.MonkeyPatch
+) -> None:  # W10
+    monkeypatch.setattr(http_server, "KEEP_ALIVE_SECONDS", 0.3)
+
+    async def run() -> None:
+        async with running(Response(status_code=204)) as (_, port):
+            reader, writer = await asyncio.open_connection("127.0.0.1", port)
+            writer.write(b"POST / HTTP/1.1\r\nhost: localhost\r\ncontent-length: %d\r\n\r\n" % length)
+            await reader.readuntil(b"\r\n\r\n")
+            writer.write(rest)
+            with closing(writer), suppress(ConnectionResetError):
+                assert await reader.read() == b""
+
+    asyncio.run(run())
+
+
+def test_a_websocket_is_not_read_while_two_of_its_messages_wait() -> None:  # W10
+    async def run() -> None:
+        may_read = asyncio.Event()
+        received: asyncio.Queue[str] = asyncio.Queue()
+
+        async def app(scope: Any, receive: Any, send: Any) -> None:
+            await receive()
+            await send({"type": "websocket.accept"})
+            await may_read.wait()
+            while (message := await receive())["type"] == "websocket.receive":
+                received.put_nowait(message["text"])
+
+        async with running(app) as (server, port), connect(f"ws://127.0.0.1:{port}") as client:
+            (protocol,) = server.server_state.connections
+            for text in "ab":
+                await client.send(text)
+            while protocol.transport.is_reading():
+                await asyncio.sleep(0.01)
+            await client.send("c")
+            may_read.set()
+            assert [await received.get() for _ in range(3)] == ["a", "b", "c"]
+
+    asyncio.run(run())
 
 
 def test_a_message_is_sent_at_once_only_while_the_socket_is_open_and_has_room() -> None:  # W10
