@@ -21,6 +21,7 @@ from math import inf
 import apsw
 from msgspec import Struct
 
+from ..common.counters import decrement
 from ..common.errors import ShareliteError, Unavailable, WrongShard
 from ..processes.budget import part_of
 from .catalog import Catalog
@@ -307,9 +308,7 @@ class LogFollower(ABC):
         return total == inf or runs < part_of(int(total), workspace, self._catalog.workspace_share)
 
     def _on_run_done(self, workspace: str, project: str, task: asyncio.Task[float | None]) -> None:
-        self._workspace_runs[workspace] -= 1
-        if not self._workspace_runs[workspace]:
-            del self._workspace_runs[workspace]
+        decrement(self._workspace_runs, workspace)
         _, finished = self._running.pop(project)
         problem = None if task.cancelled() else task.exception()
         if self._is_active:

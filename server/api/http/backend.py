@@ -11,6 +11,7 @@ from typing import get_args
 from starlette.requests import Request
 
 from ...access.auth import ANONYMOUS_IDENTITY, Identity, rate_limit_key
+from ...common.counters import decrement
 from ...common.errors import BadRequest, ProjectStopped, RateLimited, ShareliteError, Unauthenticated, Unavailable
 from ...config import Settings
 from ...processes.budget import FREE_BYTES, Reservation
@@ -92,9 +93,7 @@ class Backend:
         request.scope[CLEANUP].callback(self._end_request, client)
 
     def _end_request(self, client: str) -> None:
-        self._open_requests[client] -= 1
-        if not self._open_requests[client]:
-            del self._open_requests[client]
+        decrement(self._open_requests, client)
 
     async def project(self, request: Request, identity: Identity, action: ProjectAction) -> ProjectAccess:
         """The project in the URL, once this node is as recent as requested. Raises BadRequest, and as

@@ -49,6 +49,12 @@ logger = logging.getLogger(__name__)
 TRY_SEND = "sharelite.websocket.try_send"
 
 
+def try_send_of(websocket: WebSocket) -> Callable[[str], bool]:
+    """The function of `TRY_SEND`. On other servers, it never sends."""
+    extension = (websocket.scope.get("extensions") or {}).get(TRY_SEND)
+    return extension["send"] if extension else lambda _: False
+
+
 class CannotOpen(ShareliteError):
     message = "the server could not open the project; see its log"
 
@@ -74,8 +80,7 @@ class LiveConnection:
         self._stack = AsyncExitStack()
         self._room: ProjectRoom | None = None
         self._scope_memory: Reservation | None = None
-        extension = (websocket.scope.get("extensions") or {}).get(TRY_SEND)
-        self._try_send: Callable[[str], bool] | None = extension["send"] if extension else None
+        self._try_send = try_send_of(websocket)
         #: Pending while the sender is idle. Its result is an item that `flush` has taken and could not send.
         self._waiter: asyncio.Future[str | ReadLog | CloseSession | None] | None = None
         self._capacity: asyncio.Future[None] | None = None
@@ -110,9 +115,6 @@ class LiveConnection:
         waiter = self._waiter
         try_send = self._try_send
         if waiter is None or waiter.done():
-            return
-        if try_send is None:
-            waiter.set_result(None)
             return
         try:
             while type(item := self.session.take()) is str and try_send(item):

@@ -17,6 +17,7 @@ from msgspec.structs import asdict
 from starlette.websockets import WebSocket, WebSocketDisconnect
 
 from ...access.auth import ANONYMOUS_IDENTITY, rate_limit_key
+from ...common.counters import decrement
 from ...common.errors import BadRequest, RateLimited, ShareliteError, Unauthenticated, Unavailable
 from ...common.json_values import decoded_size
 from ...config import Settings
@@ -31,6 +32,7 @@ from ...service.sql_access import SqlSession
 from ...sql import sql_requests
 from ...sql.transaction_lease import LeaseTerms
 from ...sync.sessions.session_actions import close_code
+from .live_connection import try_send_of
 
 logger = logging.getLogger(__name__)
 #: Requests that are received while another one is processed.
@@ -110,9 +112,7 @@ class SqlSockets:
         self._clients[client] = self._clients.get(client, 0) + 1
 
     def leave(self, client: str) -> None:
-        self._clients[client] -= 1
-        if not self._clients[client]:
-            del self._clients[client]
+        decrement(self._clients, client)
 
     async def stop(self) -> None:
         """Roll back open transactions and close all connections."""
@@ -126,6 +126,7 @@ class SqlConnection:
     def __init__(self, sql_sockets: SqlSockets, websocket: WebSocket, project: str) -> None:
         self._sql_sockets = sql_sockets
         self._websocket = websocket
+        self._try_send = try_send_of(websocket)
         self._id = project
         self._messages: asyncio.Queue[tuple[str | None, int]] = asyncio.Queue(MAX_QUEUED_REQUESTS)
         #: Whose limit the connection counts towards, once it is counted.
@@ -334,13 +335,14 @@ class SqlConnection:
 
     async def _send_message(self, type: str, **members: Any) -> None:
         """Raises TimeoutError if the client does not read."""
-        text = msgspec.json.encode({"type": type, **members})
-        if not await self._reserve(len(text)):
+        encoded = msgspec.json.encode({"type": type, **members})
+        if not await self._reserve(len(encoded)):
             raise WebSocketDisconnect
-        async with asyncio.timeout(self._sql_sockets.settings.limits.slow_seconds):
-            await self._websocket.send({"type": "websocket.send", "text": text.decode()})
+        if not self._try_send(text := encoded.decode()):
+            async with asyncio.timeout(self._sql_sockets.settings.limits.slow_seconds):
+                await self._websocket.send({"type": "websocket.send", "text": text})
         self._memory.release(self._sent_bytes)  # `send` has waited for the previous message, but not for this one
-        self._sent_bytes = len(text)
+        self._sent_bytes = len(encoded)
 
     async def _close(self, code: int, reason: str) -> None:
         with suppress(WebSocketDisconnect, RuntimeError):

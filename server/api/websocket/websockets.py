@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from starlette.websockets import WebSocket
 
+from ...common.counters import decrement
 from ...common.errors import RateLimited, ShareliteError
 from ...common.model import Outcome
 from ...config import Settings
@@ -89,9 +90,7 @@ class WebSockets:
     def leave(self, connection: LiveConnection, room: ProjectRoom) -> None:
         room.leave(connection)
         client = connection.counted_as
-        self._clients[client] -= 1
-        if not self._clients[client]:
-            del self._clients[client]
+        decrement(self._clients, client)
         self._close_if_empty(room)
 
     def update_rights(self, project: str) -> None:

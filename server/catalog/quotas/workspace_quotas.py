@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
+from ...common.counters import decrement
 from ...common.errors import OverQuota, RateLimited, Unavailable
 from ...common.model import Change, Operation
 from ...common.names import DEFAULT_WORKSPACE
@@ -208,9 +209,7 @@ class WorkspaceQuotas:
         try:
             yield
         finally:
-            self._connections[key] -= 1
-            if not self._connections[key]:
-                del self._connections[key]
+            decrement(self._connections, key)
 
     # The catalog
 

@@ -14,6 +14,7 @@ from typing import Any, Protocol
 from msgspec import Struct
 from msgspec.structs import replace
 
+from ...common.counters import decrement
 from ...common.errors import RateLimited, Rejected, TooLarge, Unavailable
 from ...config import Limits
 from ...processes.budget import part_of
@@ -235,8 +236,8 @@ class QueryProcesses:
     async def end(self, session: str) -> None:
         if session in self._sessions:
             process, source = self._sessions.pop(session)
-            process.sessions -= Counter([source.data])
-            self._workspace_sessions -= Counter([source.workspace])
+            decrement(process.sessions, source.data)
+            decrement(self._workspace_sessions, source.workspace)
             await self._clean(process, "end", session)
 
     async def close_connections(self, data: str) -> None:
@@ -310,11 +311,12 @@ class QueryProcesses:
             process = self._sessions[turn.session][0]
             return process if len(process.turns) < MAX_THREADS else None
         data = turn.source.data
-        free = [each for each in self._processes if each.is_free and self._suits(each, turn)]
-        if started := [each for each in free if each.worker.pid is not None]:
-            return min(started, key=lambda each: (each.other_sessions(data), data not in each.projects))
-        may_start = now - turn.arrived >= GROW_SECONDS or not self._running
-        return free[0] if free and may_start else None
+        started = [each for each in self._processes if each.worker.pid is not None]
+        if free := [each for each in started if each.is_free and self._suits(each, turn)]:
+            return min(free, key=lambda each: (each.other_sessions(data), data not in each.projects))
+        if now - turn.arrived < GROW_SECONDS and self._running:
+            return None
+        return next((each for each in self._processes if each.is_free and self._suits(each, turn)), None)
 
     def _grant(self, turn: _Turn, process: _Process, now: float) -> None:
         data = turn.source.data
@@ -373,8 +375,8 @@ class QueryProcesses:
         for process in self._processes:
             if turn in process.turns:
                 process.turns.remove(turn)
-                self._running -= Counter([turn.queue])
-                self._workspace_running -= Counter([turn.source.workspace])
+                decrement(self._running, turn.queue)
+                decrement(self._workspace_running, turn.source.workspace)
                 if self._waiting:
                     seconds = asyncio.get_running_loop().time() - process.busy_since
                     for user in (turn.queue, turn.source.workspace):
