@@ -27,6 +27,7 @@ PORTABLE = (
     "tests/unit/catalog/test_catalog.py",
     "tests/unit/cluster/test_poller.py",
     "tests/unit/storage/test_backup_stores.py",
+    "tests/unit/storage/test_opening_databases.py",
     "tests/compat/test_any_platform.py",
     "tests/compat/test_open_files.py",
     "tests/http/test_backup_restore.py",

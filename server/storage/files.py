@@ -159,7 +159,7 @@ class Files:
         """Open a damaged database read-only, ignoring page checksums and unreadable parts of its schema. The caller
         must verify what it reads."""
         connection = apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READONLY)
-        connection.set_busy_timeout(BUSY_MS)
+        set_busy_timeout(connection)
         connection.config(apsw.SQLITE_DBCONFIG_WRITABLE_SCHEMA, 1)
         connection.limit(apsw.SQLITE_LIMIT_LENGTH, LIMITS[apsw.SQLITE_LIMIT_LENGTH])
         connection.pragma("cell_size_check", True)
@@ -219,7 +219,7 @@ class Files:
 
     def _connect(self, name: str, flags: int, vfs: str) -> apsw.Connection:
         connection = apsw.Connection(name, flags=flags, vfs=vfs, statementcachesize=400)
-        connection.set_busy_timeout(BUSY_MS)  # first, because most pragmas read the file
+        set_busy_timeout(connection)  # first, because most pragmas read the file
         for limit, value in LIMITS.items():
             connection.limit(limit, value)
         connection.config(apsw.SQLITE_DBCONFIG_DEFENSIVE, 1)
@@ -403,6 +403,12 @@ class Files:
     def sync_folder(self, path: Path) -> None:
         """Make file names in a folder durable."""
         self._syncs.sync_folder(path)
+
+
+def set_busy_timeout(connection: apsw.Connection, milliseconds: int = BUSY_MS) -> None:
+    """Let a connection wait for locks, by polling. SQLite's blocking locks never wake up under Wine."""
+    connection.set_busy_timeout(milliseconds)
+    connection.setlk_timeout(0, 0)
 
 
 def _run_once(connection: apsw.Connection, sql: str) -> None:

@@ -19,7 +19,7 @@ import apsw
 from ..common.errors import Damaged, DiskFull, Unavailable
 from ..common.model import Base
 from ..platforms import system
-from .files import ConnectionKind, Files
+from .files import ConnectionKind, Files, set_busy_timeout
 from .snapshots.chunk_store import ChunkStore
 from .snapshots.chunking import Since
 from .snapshots.dirty_pages import DirtyPages
@@ -353,14 +353,13 @@ class ProjectDatabases:
                 return False
         is_synced = self._writer is not None
         for connection in [*self._open, *([self._writer] if self._writer else [])]:
-            timeout = connection.pragma("busy_timeout")
-            connection.set_busy_timeout(TRUNCATE_MS)
+            set_busy_timeout(connection, TRUNCATE_MS)
             try:
                 connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
             except apsw.BusyError:
                 is_synced = False
             finally:
-                connection.set_busy_timeout(timeout)
+                set_busy_timeout(connection)
         self._log_wal.restart()
         self._data_wal.restart()
         return is_synced

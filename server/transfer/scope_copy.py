@@ -23,6 +23,7 @@ from ..platforms import system
 from ..sql.reads import OnRows
 from ..sql.statement_runner import StatementRunner
 from ..storage.checksums import PAGE_SIZE
+from ..storage.files import set_busy_timeout
 from ..storage.temporary_files import TemporaryFileVfs
 
 #: The schema under which the statements find the project's tables.
@@ -30,7 +31,7 @@ SOURCE = "project"
 FLAGS = apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE | apsw.SQLITE_OPEN_URI
 PRAGMAS = (
     f"page_size={PAGE_SIZE}", "journal_mode=OFF", "synchronous=OFF", "cache_size=-32000", "temp_store=FILE",
-    "foreign_keys=OFF", "trusted_schema=OFF", "cell_size_check=ON", "busy_timeout=10000",
+    "foreign_keys=OFF", "trusted_schema=OFF", "cell_size_check=ON",
 )  # fmt: skip
 POSITION = f"""SELECT version, (SELECT contract_hash FROM {SOURCE}."_sharelite" WHERE id=2),
   (SELECT count(*) FROM {SOURCE}."_sharelite" WHERE id>2) FROM {SOURCE}."_sharelite" WHERE id=1"""
@@ -105,6 +106,7 @@ def _write_database(runner: StatementRunner, task: CopyTask, path: Path) -> int:
     finally:
         vfs.unregister()  # the connection keeps it
     with closing(connection):
+        set_busy_timeout(connection)
         for pragma in (*PRAGMAS, f"max_page_count={task.max_bytes // PAGE_SIZE}"):
             connection.execute(f"PRAGMA {pragma}").fetchall()
         connection.set_progress_handler(lambda: runner.guard.exceeded is not None, PROGRESS_STEPS)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
@@ -34,3 +35,19 @@ def test_opening_waits_for_a_lock(tmp_path: Path, opener: str) -> None:
     with closing(OPENERS[opener](files, path)) as connection:
         assert connection.execute("SELECT id FROM note").fetchall() == [(7,)]
     unlocking.join()
+
+
+def test_two_threads_open_a_closed_database_at_once(tmp_path: Path) -> None:
+    """The one that waits for the other's recovery must wake up. With blocking locks under Wine, it did not."""
+    files = Files()
+    path = tmp_path / "log.db"
+    files.log(path).close()
+    both = threading.Barrier(2, timeout=60)
+
+    def open_often(read_only: bool) -> None:
+        for _ in range(50):
+            both.wait()
+            files.log(path, read_only=read_only).close()
+
+    with ThreadPoolExecutor(2) as pool:
+        list(pool.map(open_often, (True, False)))
