@@ -13,7 +13,14 @@ export default defineConfig({
     projects: [
       {
         extends: true,
-        test: { name: 'quick', include: ['test/unit/*.test.ts'], exclude: SLOW_UNIT_TESTS, env: { ONE_ENGINE: '1' } },
+        test: {
+          name: 'quick',
+          include: ['test/unit/*.test.ts'],
+          exclude: SLOW_UNIT_TESTS,
+          env: { ONE_ENGINE: '1' },
+          // The files share a process, which halves the time. So a test must restore the globals that it replaces.
+          isolate: false,
+        },
       },
       { extends: true, test: { name: 'all', include: ['test/**/*.test.ts'] } },
     ],

@@ -83,16 +83,16 @@ LINT = [
     npm("biome", "run", "lint"),
     python("structure and prose", "scripts.lint"),
 ]
-#: The first check of a lane prints as it goes. The others run beside it, one after another.
+#: The first check of a lane prints as it goes. The others run beside it, one after another, the long ones first.
 LANES = {
     "lint": LINT,
     "quick": [
         pytest("not slow and not long"),
-        *LINT,
-        npm("tsc", "run", "typecheck", "--workspaces", "--if-present"),
-        npm("tsc: docs", "exec", "--no", "--", "tsc", "--project", "docs/.vitepress"),
         client("test:quick"),
+        npm("tsc", "run", "typecheck", "--workspaces", "--if-present"),
         *mypy("linux"),
+        npm("tsc: docs", "exec", "--no", "--", "tsc", "--project", "docs/.vitepress"),
+        *LINT,
     ],
     "slow": [
         pytest("slow and not browser and not long"),
