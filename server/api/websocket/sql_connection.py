@@ -338,7 +338,8 @@ class SqlConnection:
         encoded = msgspec.json.encode({"type": type, **members})
         if not await self._reserve(len(encoded)):
             raise WebSocketDisconnect
-        if not self._try_send(text := encoded.decode()):
+        text = encoded.decode()
+        if len(text) > LARGE_CHARACTERS or not self._try_send(text):  # it caches the last messages
             async with asyncio.timeout(self._sql_sockets.settings.limits.slow_seconds):
                 await self._websocket.send({"type": "websocket.send", "text": text})
         self._memory.release(self._sent_bytes)  # `send` has waited for the previous message, but not for this one
