@@ -22,7 +22,7 @@ import msgspec
 
 from ...common.errors import ShareliteError
 from ...platforms import system
-from ...processes.child_process import READ_BYTES, SocketWriter
+from ...processes.child_process import SocketWriter
 from ..peer_tls import PeerCredentials
 from ..raft_port import Member, MembershipRejected, RaftNotLeader, Status
 from . import members, pysyncobj_engine
@@ -168,7 +168,7 @@ class RaftProcess:
                 self._outbox.flush()
                 self._update_subscription()
             if events & READ:
-                data = self._sock.recv(READ_BYTES)
+                data = self._sock.recv(1 << 20)
                 if not data:
                     raise PipeClosed
                 self._received += data
