@@ -96,7 +96,8 @@ class HttpProtocol(HttpToolsProtocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         self._in_head = True
-        self._head_bytes = 0
+        #: Bytes of the unfinished head, or since the last byte of the body: the parser also collects trailers.
+        self._header_bytes = 0
         #: Bytes of the requests that have no complete response yet.
         self._received = 0
         self._head_timer = self.loop.call_later(HEAD_SECONDS, transport.close)
@@ -119,22 +120,22 @@ class HttpProtocol(HttpToolsProtocol):
 
     def data_received(self, data: bytes) -> None:
         self._received += len(data)
-        while data and not self.transport.is_closing():
-            available = self._max_head_bytes - self._head_bytes if self._in_head else len(data)
-            piece = data[:available]
-            data = data[available:]
-            if self._in_head:
-                self._head_bytes += len(piece)
+        start = 0
+        while start < len(data) and not self.transport.is_closing():
+            # Even a body is parsed in pieces, because trailers or the next head may follow in the same read.
+            piece = data[start : start + self._max_head_bytes - self._header_bytes]
+            self._header_bytes += len(piece)
             try:
                 self.parser.feed_data(piece)
             except httptools.HttpParserUpgrade as upgrade:
-                self._upgrade(piece[upgrade.args[0] :] + data)
+                self._upgrade(data[start + upgrade.args[0] :])
                 return
             except httptools.HttpParserError:
                 self._reject("400 Bad Request", "bad_request", "the request is not HTTP")
-            if self._in_head and self._head_bytes >= self._max_head_bytes:
+            if self._header_bytes >= self._max_head_bytes:
                 why = f"headers: at most {self._max_head_bytes / KIB:g} KiB"
                 self._reject("431 Request Header Fields Too Large", "too_large", why)
+            start += len(piece)
         self._limit.count_buffers(self.transport, self._buffered)
 
     def _buffered(self) -> int:
@@ -150,12 +151,15 @@ class HttpProtocol(HttpToolsProtocol):
     def on_headers_complete(self) -> None:
         """Only this stops the timers of a waiting connection. In uvicorn any byte does, even an empty line."""
         self._in_head = False
+        self._header_bytes = 0
+        self.scope["headers"] = self.headers.copy()  # uvicorn adds trailers to its list
         self._limit.set_busy(self.transport, True)
         self._unset_keepalive_if_required()
         self._cancel(self._head_timer)
         super().on_headers_complete()
 
     def on_body(self, body: bytes) -> None:
+        self._header_bytes = 0
         if not self.scope.get(DISCARD_BODY):
             super().on_body(body)
             if not self.cycle.response_complete and len(self.cycle.body) > FIRST_READ_BYTES // 2:
@@ -164,7 +168,7 @@ class HttpProtocol(HttpToolsProtocol):
     def on_message_complete(self) -> None:
         super().on_message_complete()
         self._in_head = True
-        self._head_bytes = 0
+        self._header_bytes = 0
         self._cancel(self._body_timer)
 
     def on_response_complete(self) -> None:
@@ -174,7 +178,7 @@ class HttpProtocol(HttpToolsProtocol):
         if not self.pipeline:
             self._received = 0
         super().on_response_complete()
-        if not self._in_head:
+        if not self._in_head and self.cycle.response_complete:  # else the body is that of a pipelined request
             self._body_timer = self.loop.call_later(LINGER_SECONDS, self.transport.close)
         if self.transport.is_closing():
             self._start_reader_timer()
@@ -209,6 +213,9 @@ class HttpProtocol(HttpToolsProtocol):
         """Switch to the websocket protocol. Data after the handshake already belongs to its first frames."""
         if not self._should_upgrade():
             self._reject("426 Upgrade Required", "bad_request", "connections can only be upgraded to websocket")
+            return
+        if self.cycle is not None and not self.cycle.response_complete:  # it would go on without flow control
+            self._reject("400 Bad Request", "bad_request", "wait for the previous response before you upgrade")
             return
         self.handle_websocket_upgrade()
         if rest:

@@ -21,6 +21,8 @@ from sharelite.cli.server_setup import bind_socket
 from sharelite.config import Limits
 
 REQUEST = b"GET /v1/projects/%b HTTP/1.1\r\nhost: localhost\r\n\r\n"
+#: A request up to its trailers.
+CHUNKED = b"POST / HTTP/1.1\r\nconnection: close\r\ntransfer-encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n"
 UPGRADE = (
     b"GET / HTTP/1.1\r\nhost: localhost\r\nconnection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n"
     b"sec-websocket-key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n"
@@ -149,6 +151,53 @@ def test_bytes_after_a_response_do_not_keep_the_connection_open(
                 assert await reader.read() == b""
 
     asyncio.run(run())
+
+
+async def echo_header_names(scope: Any, receive: Any, send: Any) -> None:
+    """Answers after the whole body."""
+    while (await receive()).get("more_body"):
+        pass
+    await Response(b" ".join(name for name, _ in scope["headers"]))(scope, receive, send)
+
+
+def exchange(*parts: bytes, pause: float = 0.0) -> bytes:
+    """Send the parts to `echo_header_names`, and return all that it sends until the connection closes."""
+
+    async def run() -> bytes:
+        async with running(echo_header_names) as (_, port):
+            reader, writer = await asyncio.open_connection("127.0.0.1", port)
+            with closing(writer):
+                for part in parts:
+                    writer.write(part)
+                    await asyncio.sleep(pause)
+                received = b""
+                with suppress(ConnectionResetError):  # it has not read everything
+                    while piece := await reader.read(1 << 16):
+                        received += piece
+                return received
+
+    return asyncio.run(run())
+
+
+def test_trailers_do_not_become_headers() -> None:
+    answer = exchange(CHUNKED + b"authorization: Bearer forged\r\n\r\n")
+    assert answer.endswith(b"\r\n\r\nconnection transfer-encoding")
+
+
+@pytest.mark.parametrize("line", [b"a: b\r\n", b"aaaaaa"], ids=["many", "one"])
+def test_trailers_are_limited_like_headers(line: bytes) -> None:  # W10
+    body = b"%x\r\n%b\r\n0\r\n" % (50_000, bytes(50_000))
+    trailers = line * (3 * Limits().header // len(line))
+    assert exchange(CHUNKED.removesuffix(b"0\r\n") + body + trailers).startswith(b"HTTP/1.1 431 ")
+
+
+def test_a_pipelined_request_has_time_for_its_body(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(http_server, "LINGER_SECONDS", 0.01)
+    assert exchange(REQUEST % b"a" + CHUNKED, b"\r\n", pause=0.1).count(b"HTTP/1.1 200 ") == 2
+
+
+def test_an_upgrade_before_the_previous_response_is_refused() -> None:  # W10
+    assert exchange(REQUEST % b"a" + UPGRADE).startswith(b"HTTP/1.1 400 ")
 
 
 def test_a_websocket_is_not_read_while_two_of_its_messages_wait() -> None:  # W10
