@@ -80,7 +80,8 @@ export type Outcome =
   | {
       kind: 'committed' | 'no_op';
       id: MutationId;
-      version: number /** Rows that no longer existed and were skipped because of `missing: 'skip'`. */;
+      version: number;
+      /** Rows that were not found: those of updates with `missing: 'skip'`, and of deletes in a scope. */
       skipped?: string[];
     }
   | { kind: 'rejected'; id: MutationId; version: number; rejection: Rejection };

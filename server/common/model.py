@@ -93,6 +93,8 @@ class Edit(Struct, frozen=True):
     expect: tuple[Expectation, ...] = ()
     missing: Literal["reject", "skip"] = "reject"
     triggers: bool = True
+    #: The index of each operation in the push, if a translation has left some out.
+    indexes: tuple[int, ...] = ()
 
 
 #: Parameters of a statement: by position, or by name without the prefix (`:`, `@` or `$`).
@@ -234,22 +236,19 @@ class Rejection(Struct, frozen=True):
     errors: tuple[ValidationError, ...] = ()
 
 
-SkippedRows = tuple[tuple[str, list[Any]], ...]
-
-
 class Outcome(Struct, frozen=True):
     """The final answer to a mutation.
 
     `version` is that of the new commit; for a no-op or a rejection, the version that the mutation was checked against.
     `results` are the results of its statements, if requested. They are not stored, so a retry does not return them.
-    `skipped` are the missing rows that it asked to skip: the table's name at `version`, and the key as on the wire.
+    `skipped` are the operations that missed their row, by their index in the push. They quote no values (SPEC H15).
     """
 
     kind: Literal["committed", "no_op", "rejected"]
     version: int
     rejection: Rejection | None = None
     results: tuple[Result, ...] | None = None
-    skipped: SkippedRows = ()
+    skipped: tuple[int, ...] = ()
 
 
 CommitKind = Literal["edit", "sql", "call", "schema", "rollback", "merge", "import"]
@@ -316,7 +315,7 @@ class ContractChange(Struct, frozen=True):
 class Commit(Struct, frozen=True):
     """The ordered changes of one accepted mutation.
 
-    `skipped` lists missing rows that the mutation asked to skip. Some fields are set only for certain kinds: `contract`
+    `skipped` is the same as in the outcome of the mutation. Some fields are set only for certain kinds: `contract`
     and `contract_hash` for `schema` and `import`, `steps` and `names` for `schema`, `base` for `import`, `restored`
     (the version that was restored) for `rollback`, `source` for `merge` and for the first commit of a fork.
     """
@@ -328,7 +327,7 @@ class Commit(Struct, frozen=True):
     changes: tuple[Change, ...]
     id: MutationId | None = None
     tag: str | None = None
-    skipped: tuple[tuple[str, Key], ...] = ()
+    skipped: tuple[int, ...] = ()
     contract: dict[str, Any] | None = None
     contract_hash: str | None = None
     #: For `schema`: the version of the named contract, or 0.

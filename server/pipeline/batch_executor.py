@@ -148,15 +148,14 @@ class BatchExecutor:
         commits: list[Commit] = []
         outcomes: list[Outcome] = []
         for mutation, result in zip(mutations, results, strict=True):
-            skipped = tuple([(table, wire_format.encode_key(key)) for table, key in result.skipped])
             if result.rejection is not None:
                 outcomes.append(Outcome("rejected", version, result.rejection))
             elif not result.changes and not _is_merge(mutation):
-                outcomes.append(Outcome("no_op", version, results=result.results, skipped=skipped))
+                outcomes.append(Outcome("no_op", version, results=result.results, skipped=result.skipped))
             else:
                 version += 1
                 commits.append(_build_commit(version, at, mutation, result))
-                outcomes.append(Outcome("committed", version, results=result.results, skipped=skipped))
+                outcomes.append(Outcome("committed", version, results=result.results, skipped=result.skipped))
         recorded = [
             RecordedOutcome(mutation.id, mutation.user, mutation.body_hash, outcome)
             for mutation, outcome in zip(mutations, outcomes, strict=True)

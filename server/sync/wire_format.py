@@ -277,7 +277,7 @@ def encode_commit(commit: Commit, types: Types) -> EncodedCommit:
     if commit.tag is not None:
         out["tag"] = commit.tag
     if commit.skipped:
-        out["skipped"] = [[table, encode_key(key)] for table, key in commit.skipped]
+        out["skipped"] = commit.skipped
     if commit.kind == "schema":
         out |= {"contract": commit.contract, "contract_hash": commit.contract_hash, "steps": commit.steps}
         if commit.contract_number:

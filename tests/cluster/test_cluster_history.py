@@ -79,7 +79,7 @@ def test_a_follower_that_missed_renames_forwards_an_old_edit(cluster: InProcessC
     changes = [["u", "item", [id], {"name": "offline"}] for id in "12"]
     push = {"id": ["d" * 32, 1], "contract": contract, "missing": "skip", "changes": changes}
     for plan in (c, a):
-        assert plan.http.post(f"{plan.at}/mutations", json=push).json()["skipped"] == [["task", ["2"]]]
+        assert plan.http.post(f"{plan.at}/mutations", json=push).json()["skipped"] == [1]
     assert c.rows("SELECT title, name FROM task") == [["offline", "new"]]
     c.rollback(first)
     assert c.rows("SELECT title, name FROM task") == [["first", "new"]]

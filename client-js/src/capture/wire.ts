@@ -100,12 +100,10 @@ export function decodeCommit(json: unknown): ServerCommit {
   return commit;
 }
 
-export function skippedOf(json: unknown): [string, Key][] {
-  if (!Array.isArray(json)) throw new WireError('`skipped` must be a list');
-  return json.map((item: unknown) => {
-    if (!Array.isArray(item) || typeof item[0] !== 'string') throw new WireError('`skipped` must contain rows');
-    return [item[0], decodeKey(item[1])];
-  });
+export function skippedOf(json: unknown): number[] {
+  if (!Array.isArray(json) || !json.every(Number.isSafeInteger))
+    throw new WireError('`skipped` must be a list of indexes');
+  return json;
 }
 
 function encodeRow(cells: Row, types: ReadonlyMap<string, ColumnType>): Json {

@@ -46,8 +46,8 @@ export interface ServerCommit {
   by_name?: string;
   id?: MutationId;
   tag?: string;
-  /** Rows that no longer existed and were skipped, as the mutation allowed. */
-  skipped?: [table: string, key: Key][];
+  /** The operations that missed their row, by their index in the push. */
+  skipped?: number[];
   contract?: Record<string, unknown>;
   contract_hash?: string;
   steps?: string[];

@@ -3,7 +3,6 @@ import type {
   Draft,
   DraftOptions,
   Expectation,
-  Key,
   MutationId,
   Rejection,
   RejectedEdit,
@@ -13,14 +12,7 @@ import type {
   Unsubscribe,
   WriteOptions,
 } from '../api.js';
-import {
-  decodeChange,
-  decodeKey,
-  encodeChange,
-  withoutOldValues,
-  type Json,
-  type WireChange,
-} from '../capture/wire.js';
+import { decodeChange, encodeChange, withoutOldValues, type Json, type WireChange } from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
 import type { UnappliedEdit } from '../core/core-draft.js';
 import type { Operation, Rename, Writer } from '../core/core-types.js';
@@ -108,18 +100,12 @@ export class Rejected implements RejectedEdits {
     this.show([...this.list.filter((one) => one.id !== id), plain(edit)]);
   }
 
-  /** Records updates that were skipped because their rows had been deleted (`missing: 'skip'`). `isGone` gets present names. */
-  skipped(mutation: Mutation, id: MutationId, isGone: (table: string, key: Key) => boolean): void {
+  /** Records the operations of a mutation that missed their rows. */
+  skipped(mutation: Mutation, id: MutationId): void {
     const present = this.host.loaded.present(mutation.contract);
-    const tableOf = ([, table]: WireChange): string => present(['d', table, []])[1];
-    const changes = (mutation.changes ?? []).filter((one) => one[0] === 'u' && isGone(tableOf(one), decodeKey(one[2])));
-    if (changes.length === 0) return;
-    const errors = changes.map((one) => ({ message: 'the row was deleted', table: tableOf(one), key: one[2] }));
-    this.add(
-      { ...mutation, changes },
-      { code: 'not_found', message: 'the row was deleted before this edit arrived', errors },
-      idOf(id),
-    );
+    const message = 'the row was deleted or left your scope before this edit arrived';
+    const errors = mutation.changes!.map(([, table, key]) => ({ message, table: present(['d', table, []])[1], key }));
+    this.add(mutation, { code: 'not_found', message, errors }, idOf(id));
   }
 
   /** Records edits that a draft could not send because they no longer applied. */

@@ -18,10 +18,9 @@ import type {
   Value,
   WriteOptions,
 } from '../api.js';
-import { keyText } from '../capture/wire.js';
 import type { ServerCommit, RebaseResult, Writer } from '../core/core-types.js';
 import type { Contract } from '../contract/model.js';
-import { renamedSelection, tableSince } from '../contract/renames.js';
+import { renamedSelection } from '../contract/renames.js';
 import { defined } from '../defined.js';
 import { withPaths } from '../paths/error-paths.js';
 import { changedPaths } from '../paths/build-paths.js';
@@ -377,17 +376,17 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
     this.reloading.trusted();
   }
 
-  /** Resolves a mutation and lists its skipped updates. Returns false if it was answered before. */
+  /** Resolves a mutation and lists its skipped operations. Returns false if it was answered before. */
   private accept({ skipped, ...outcome }: Accepted): boolean {
-    const { contract } = this.loaded;
-    const rows = skipped.map(([table, key]) => [tableSince(contract, table, outcome.version), key] as const);
-    const paths = rows.flatMap(([table, key]) => changedPaths(contract, [['d', table, key, null, {}]]));
-    const push = this.outbox.answer(paths.length === 0 ? outcome : { ...outcome, skipped: paths });
-    if (push !== undefined && !push.undo && rows.length > 0) {
-      const gone = new Set(rows.map(([table, key]) => table + keyText(key)));
-      this.rejected.skipped(mutationOf(push.body), outcome.id, (table, key) => gone.has(table + keyText(key)));
-    }
-    return push !== undefined;
+    const push = this.outbox.get(outcome.id);
+    if (push === undefined || skipped.length === 0) return this.outbox.answer(outcome) !== undefined;
+    const mutation = mutationOf(push.body);
+    const changes = skipped.map((index) => mutation.changes![index]!);
+    const rows = changes.map(operationOf).map(this.loaded.present(mutation.contract));
+    const paths = rows.flatMap(([, table, key]) => changedPaths(this.model, [['d', table, key, null, {}]]));
+    this.outbox.answer({ ...outcome, skipped: paths });
+    if (!push.undo) this.rejected.skipped({ ...mutation, changes }, outcome.id);
+    return true;
   }
 
   answered(answer: Answer): void {

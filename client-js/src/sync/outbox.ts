@@ -161,6 +161,11 @@ export class Outbox {
     return push;
   }
 
+  /** An unanswered mutation. */
+  get(id: MutationId): Readonly<StoredPush> | undefined {
+    return this.find(id);
+  }
+
   isSent(id: MutationId): boolean {
     return this.find(id)?.sent === true;
   }

@@ -4,7 +4,7 @@
  */
 import type { ValidationError, MutationId, Outcome, Rejection, Sender, Status, Tree } from '../api.js';
 import { decodeCommit, isMutationId, isObject, skippedOf, WireError } from '../capture/wire.js';
-import type { Key, ServerCommit } from '../core/core-types.js';
+import type { ServerCommit } from '../core/core-types.js';
 import { defined } from '../defined.js';
 
 type Json = Record<string, unknown>;
@@ -58,12 +58,12 @@ export interface Part {
   span?: VersionSpan | undefined;
 }
 
-/** A mutation was committed or changed nothing. `skipped`: its missing rows, by the table names at `version`. */
+/** A mutation was committed or changed nothing. `skipped`: the indexes of the operations that missed their row. */
 export interface Accepted {
   kind: 'committed' | 'no_op';
   id: MutationId;
   version: number;
-  skipped: [table: string, key: Key][];
+  skipped: number[];
 }
 
 /** The server's answer to a mutation. */

@@ -50,7 +50,7 @@ export class FakeServer {
   private readonly log: Record<string, Json>[] = [];
   /** The highest counter of each client. */
   private readonly counters = new Map<string, number>();
-  private readonly outcomes = new Map<string, { version: number; code?: string; skipped?: unknown[] }>();
+  private readonly outcomes = new Map<string, { version: number; code?: string; skipped?: number[] }>();
   private readonly peers = new Set<Peer>();
   private readonly heldResponses: (() => void)[] = [];
 
@@ -251,7 +251,7 @@ export class FakeServer {
     const operations = ((push.changes ?? []) as Json[]).map((change) => operationOf(change as Json[]));
     const missing =
       push.missing === 'skip' ? operations.filter((operation) => operation[0] === 'u' && !this.readRow(operation)) : [];
-    const skipped = missing.map(([, table, key]): [string, Key] => [table, key]);
+    const skipped = missing.map((operation) => operations.indexOf(operation));
     try {
       if (!((push.expect ?? []) as Json[][]).every((item) => this.isMet(item))) return this.reject(id, 'conflict');
       this.applyAndCommit(
@@ -275,7 +275,7 @@ export class FakeServer {
     return { type: 'rejected', id, version: this.version, code, message, errors: [] };
   }
 
-  private record(id: MutationId, outcome: { version: number; code?: string; skipped?: unknown[] }): void {
+  private record(id: MutationId, outcome: { version: number; code?: string; skipped?: number[] }): void {
     this.outcomes.set(String(id), outcome);
     this.counters.set(id[0], Math.max(id[1], this.counters.get(id[0]) ?? 0));
   }

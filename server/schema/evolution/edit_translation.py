@@ -44,21 +44,24 @@ class Translation:
 
     def __call__(self, edit: Edit) -> Edit:
         errors: list[ValidationError] = []
-        operations = tuple(self._operations(edit.operations, errors))
+        operations = dict(self._operations(edit.operations, errors))
         expect = tuple(self._expectations(edit.expect, errors))
         if errors:
             reported = tuple(errors[:MAX_ERRORS])
             raise Rejected("contract_changed", f"the contract has changed: {reported[0].message}", reported)
-        return replace(edit, operations=operations, expect=expect)
+        indexes = tuple(operations) if len(operations) < len(edit.operations) else ()
+        return replace(edit, operations=tuple(operations.values()), expect=expect, indexes=indexes)
 
-    def _operations(self, operations: tuple[Operation, ...], errors: list[ValidationError]) -> Iterator[Operation]:
-        for operation in operations:
+    def _operations(
+        self, operations: tuple[Operation, ...], errors: list[ValidationError]
+    ) -> Iterator[tuple[int, Operation]]:
+        for index, operation in enumerate(operations):
             table = self._table(operation.table)
             if table is None:
-                yield operation
+                yield index, operation
             elif table.error is None:
                 values = table.values(operation, operation.values, errors)
-                yield replace(operation, table=table.name, values=values)
+                yield index, replace(operation, table=table.name, values=values)
             elif operation.op != "d" or table.new is not None:  # rows of a dropped table are already deleted
                 errors.append(table.error)
 

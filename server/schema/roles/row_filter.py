@@ -94,6 +94,13 @@ class RowFilter:
     def tests(self) -> Iterator[Test]:
         return (test for clause in self.clauses for test in clause)
 
+    def depends_only_on(self, columns: tuple[str, ...]) -> bool:
+        """Whether these cells of a row, and the rows that they refer to, decide if it belongs to the filter."""
+        tested = {
+            name for test in self.tests for name in (test.columns if isinstance(test, RefersTo) else [test.column])
+        }
+        return tested.issubset(columns) and (self.within is None or self.within.depends_only_on(columns))
+
     def narrowed(self, clauses: Iterable[Iterable[Test]]) -> RowFilter:
         """The rows of this filter that also pass one of these clauses."""
         narrowed = RowFilter(self.table, clauses, self)

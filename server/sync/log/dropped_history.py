@@ -32,10 +32,10 @@ CREATE TABLE IF NOT EXISTS kept_commits(id INTEGER PRIMARY KEY, version INTEGER 
 KEPT_TABLES = ("kept_pieces", "kept_commits")
 STATE_TABLES = ("outcomes", "clients", "contracts", "named_versions")
 FIRST_RECORD = "SELECT seq, kind, version, iif(kind='start', body, NULL) FROM entries ORDER BY seq LIMIT 1"
-#: Skipped keys and the texts of rejections quote values. Rejections keep their code.
+#: The texts of rejections quote values. Rejections keep their code.
 REMOVE_DETAILS = """
-UPDATE outcomes SET details=iif(kind=?, CAST(json_set(?, '$.code', CAST(details AS TEXT)->>'code') AS BLOB), NULL)
-WHERE version<=? AND details IS NOT NULL
+UPDATE outcomes SET details=CAST(json_set(?, '$.code', CAST(details AS TEXT)->>'code') AS BLOB)
+WHERE kind=? AND version<=?
 """
 DROPPED_REJECTION = msgspec.json.encode(Rejection("", "the details were dropped with the project's history")).decode()
 
@@ -70,7 +70,7 @@ def store_cut(connection: apsw.Connection, cut: Cut) -> None:
 def remove_details(connection: apsw.Connection, version: int) -> None:
     """Remove the names of earlier versions, and the values that the outcomes up to this version quote."""
     connection.execute("DELETE FROM named_versions WHERE version<?", (version,))
-    connection.execute(REMOVE_DETAILS, (OUTCOME_KINDS.index("rejected"), DROPPED_REJECTION, version))
+    connection.execute(REMOVE_DETAILS, (DROPPED_REJECTION, OUTCOME_KINDS.index("rejected"), version))
 
 
 def store_kept(connection: apsw.Connection, pieces: Mapping[int, bytes], commits: Sequence[EncodedCommit]) -> None:

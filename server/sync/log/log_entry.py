@@ -36,7 +36,6 @@ from ...common.model import (
     NamedVersion,
     Outcome,
     Rejection,
-    SkippedRows,
 )
 
 FORMAT = 1
@@ -49,7 +48,7 @@ EntryKind = Literal["commits", "part", "base", "publish", "published", "named_ve
 OUTCOME_KINDS: tuple[Literal["committed", "no_op", "rejected"], ...] = ("committed", "no_op", "rejected")
 
 _decode_rejection = msgspec.json.Decoder(Rejection).decode
-_decode_skipped = msgspec.json.Decoder(SkippedRows).decode
+_decode_skipped = msgspec.json.Decoder(tuple[int, ...]).decode
 
 
 class RecordedOutcome(Struct, frozen=True, gc=False):
@@ -214,7 +213,7 @@ def decode(body: bytes) -> LogEntry:
 
 
 def encode_outcome(outcome: Outcome) -> tuple[int, int, bytes | None]:
-    """The kind, the version, and the rejection or the skipped rows as JSON."""
+    """The kind, the version, and the rejection or the skipped operations as JSON."""
     details = outcome.rejection or outcome.skipped
     return OUTCOME_KINDS.index(outcome.kind), outcome.version, msgspec.json.encode(details) if details else None
 

@@ -70,7 +70,7 @@ class ExecutionResult(Struct, frozen=True):
     """The result of one mutation: its changes (none if it had no effect), or the reason for its rejection."""
 
     changes: tuple[Change, ...] = ()
-    skipped: tuple[tuple[str, Key], ...] = ()
+    skipped: tuple[int, ...] = ()
     rejection: Rejection | None = None
     results: tuple[Result, ...] | None = None
     #: Approximate bytes of the changes as JSON.
@@ -311,8 +311,8 @@ class DryRun:
         # SQLite reports some changes out of order, for example if a cascade changes a key in its own table.
         return self._derive_changes([(table, key) for table, key, _ in touched], start)
 
-    def _edit_in_scope(self, mutation: Mutation, start: int) -> tuple[list[tuple[str, Key]], list[Change]]:
-        """Run and check an edit with a role or a selection. Returns the skipped rows and the changes."""
+    def _edit_in_scope(self, mutation: Mutation, start: int) -> tuple[list[int], list[Change]]:
+        """Run and check an edit with a role or a selection. Returns the skipped operations and the changes."""
         edit = mutation.body
         assert isinstance(edit, Edit), "only edits get a role or a selection"
         bound = self._bind_scope(mutation.role, mutation.user, mutation.only)
@@ -337,8 +337,8 @@ class DryRun:
         self._batch_bytes += size
         return skipped, changes
 
-    def _execute(self, mutation: Mutation) -> tuple[list[tuple[str, Key]], tuple[Result, ...] | None]:
-        """Execute the mutation. Returns the skipped rows, and the results of its SQL statements if requested."""
+    def _execute(self, mutation: Mutation) -> tuple[list[int], tuple[Result, ...] | None]:
+        """Execute the mutation. Returns the skipped operations, and the results of its statements if requested."""
         body = mutation.body
         if isinstance(body, Edit):
             return self._edit(body, self._operations), None
@@ -356,7 +356,7 @@ class DryRun:
         )
         return [], None
 
-    def _edit(self, edit: Edit, operations: RowOperations) -> list[tuple[str, Key]]:
+    def _edit(self, edit: Edit, operations: RowOperations) -> list[int]:
         with (
             nullcontext() if edit.triggers or not self._has_triggers else without_stored_triggers(self._connection),
             self._runner.guard if self._has_triggers else nullcontext(),

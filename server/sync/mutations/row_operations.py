@@ -19,6 +19,8 @@ from . import row_sql
 
 #: Whether a commit after this version changed the row.
 TouchedSince = Callable[[str, Key, int], bool]
+#: An operation with its index in the push.
+NumberedOperation = tuple[int, Operation]
 
 
 class RowOperations:
@@ -33,8 +35,8 @@ class RowOperations:
         self._contract = contract
         self._touched_since = touched_since
 
-    def run(self, edit: Edit, collect_changes: Callable[[], None]) -> list[tuple[str, Key]]:
-        """Run an edit. `collect_changes` is called after each statement. Returns the skipped rows; raises Rejected.
+    def run(self, edit: Edit, collect_changes: Callable[[], None]) -> list[int]:
+        """Run an edit. `collect_changes` is called after each statement. Returns `Outcome.skipped`; raises Rejected.
 
         Operations that conflict only with each other (two rows that swap a unique value) are retried after the others.
         Cycles are broken with a temporary NULL (SPEC M12). So are long chains, whose retries would take
@@ -42,12 +44,13 @@ class RowOperations:
         """
         for expectation in edit.expect:
             self._check_expectation(expectation)
-        skipped: list[tuple[str, Key]] = []
-        collided = self._run_pass(edit.operations, edit.missing, skipped, collect_changes)
+        skipped: list[int] = []
+        numbered = zip(edit.indexes or range(len(edit.operations)), edit.operations, strict=True)
+        collided = self._run_pass(numbered, edit.missing, skipped, collect_changes)
         while collided:
-            remaining = self._run_pass([operation for operation, _ in collided], edit.missing, skipped, collect_changes)
+            remaining = self._run_pass([each for each, _ in collided], edit.missing, skipped, collect_changes)
             if 2 * len(remaining) > len(collided):
-                cleared = [self._clear_unique(operation) for operation, _ in remaining]
+                cleared = [self._clear_unique(operation) for (_, operation), _ in remaining]
                 if len(remaining) == len(collided) and not any(cleared):
                     raise remaining[0][1]
                 collect_changes()
@@ -56,18 +59,18 @@ class RowOperations:
                 if len(remaining) == len(before) == len(collided):
                     raise remaining[0][1]
             collided = remaining
-        return skipped
+        return sorted(skipped)
 
     def _run_pass(
         self,
-        operations: Iterable[Operation],
+        operations: Iterable[NumberedOperation],
         missing: str,
-        skipped: list[tuple[str, Key]],
+        skipped: list[int],
         collect_changes: Callable[[], None],
-    ) -> list[tuple[Operation, Rejected]]:
-        collided: list[tuple[Operation, Rejected]] = []
+    ) -> list[tuple[NumberedOperation, Rejected]]:
+        collided: list[tuple[NumberedOperation, Rejected]] = []
         postponed: dict[tuple[str, Key], Rejected] = {}
-        for operation in operations:
+        for index, operation in operations:
             row = (operation.table, operation.key)
             try:
                 if row in postponed:  # later operations on a postponed row must wait too
@@ -77,12 +80,12 @@ class RowOperations:
                 if rejected.code != "unique":
                     raise
                 postponed[row] = rejected
-                collided.append((operation, rejected))
+                collided.append(((index, operation), rejected))
                 continue
             if not hit:
-                if missing == "reject":
+                if missing == "reject" and operation.op != "d":
                     raise _rejection("not_found", operation, "the row does not exist")
-                skipped.append((operation.table, operation.key))
+                skipped.append(index)
             collect_changes()
         return collided
 

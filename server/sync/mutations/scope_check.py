@@ -114,6 +114,8 @@ class ScopeCheck(RowOperations):
         self._outside: set[RowName] = set()
         #: The other rows of its operations. A rejection may name only these.
         self.named: set[RowName] = set()
+        #: The rows that the edit deletes and that, as far as the user can know, may live on outside the scope.
+        self._missed: set[RowName] = set()
 
     def check_request(self, edit: Edit, has_triggers: bool) -> None:
         """Step 1. It also rejects operations that the role plainly may not make. If they ran, a conflict could reveal
@@ -133,10 +135,11 @@ class ScopeCheck(RowOperations):
                 raise self._rejected(table.name, key, fault)
             if (table.name, key) not in self._outside:
                 self.named.add((table.name, key))
+        self._find_missed_deletes(edit)
         if has_triggers and self.hides:
             self._check_passing_references(edit)
 
-    def run(self, edit: Edit, collect_changes: Callable[[], None]) -> list[RowName]:
+    def run(self, edit: Edit, collect_changes: Callable[[], None]) -> list[int]:
         """Stops SQLite if the edit writes too many rows, which can roll back the transaction."""
         writes = SideEffectLimit(self._connection, self.scope, len(edit.operations))
         self._connection.set_update_hook(writes.count)
@@ -151,9 +154,12 @@ class ScopeCheck(RowOperations):
         return skipped
 
     def run_one(self, operation: Operation) -> bool:
-        if self._outside:
+        """Also returns False for a delete that misses."""
+        if self._outside or self._missed:
             table = self.table(operation.table)
             key = table.rules.store_key(operation.key)
+            if operation.op == "d" and (table.name, key) in self._missed:
+                return False
             if (table.name, key) in self._outside:
                 table.rules.store(key, operation.values)  # raises as for a missing row
                 return operation.op == "d"
@@ -194,6 +200,30 @@ class ScopeCheck(RowOperations):
             return row
         self._outside.add((table.name, key))
         return None
+
+    def _find_missed_deletes(self, edit: Edit) -> None:
+        """Uses the rows before the edit, because its own cascades remove rows that it also names."""
+        deleted: dict[RowName, Table] = {}
+        added: set[RowName] = set()
+        for operation in edit.operations:
+            table = self.table(operation.table)
+            if operation.op == "d" and not table.singleton:
+                deleted[table.name, table.rules.store_key(operation.key)] = table
+            elif operation.op in ("i", "s"):
+                added.add((table.name, table.rules.store_key(operation.key)))
+        for (name, key), table in deleted.items():
+            goes_with_parent = (table.parent, key[: -len(table.own_key)]) in deleted
+            if not goes_with_parent and (name, key) not in added and self._may_be_outside(table, key):
+                self._missed.add((name, key))
+
+    def _may_be_outside(self, table: Table, key: Key) -> bool:
+        """A missing row counts too, unless the role could read any row with this key."""
+        if self._held_row(table, key) is not None:
+            return False
+        readable = self.scope.tables[table.name].readable
+        cells = dict(zip(table.key, key, strict=True))
+        would_be_readable = readable.depends_only_on(table.key) and self._before.contains(readable, cells)
+        return not would_be_readable or (table.name, key) in self._outside
 
     def _operation_fault(self, operation: Operation, table: Table, key: Key) -> Fault | None:
         rules = self.scope.tables[table.name]

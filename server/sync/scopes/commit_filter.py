@@ -65,7 +65,7 @@ class ScopedHeader(Struct, gc=False, omit_defaults=True):
     by_name: str | None = None
     id: tuple[str, int] | None = None
     tag: str | None = None
-    skipped: list[Any] | None = None
+    skipped: list[int] | None = None
 
 
 class _StoredCommit(ScopedHeader, gc=False):

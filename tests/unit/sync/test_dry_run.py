@@ -156,7 +156,7 @@ def test_updating_a_row_that_is_gone_is_skipped_on_request_and_listed(
 ) -> None:  # M9
     mutation = ann.mutation(update("note", "nx", text="a"), update("note", "n1", text="b"), missing="skip")
     (commit,) = run_batch(pipeline, [mutation]).commits
-    assert b'"skipped":[["note",["nx"]]]' in commit.json
+    assert b'"skipped":[0]' in commit.json
 
 
 def test_deleting_a_row_that_is_gone_has_no_effect(ann: Client) -> None:

@@ -107,13 +107,28 @@ def test_each_mutation_of_a_batch_sees_the_ones_before(site: Site) -> None:  # P
 @pytest.mark.parametrize("key", ["pipe", "nothing"])
 def test_a_row_outside_the_scope_is_like_a_missing_one(site: Site, key: str) -> None:  # P38
     skipping = site.push("con", ["u", "element", [key], {"status": "built"}], BUILD, missing="skip")
-    assert (skipping.kind, skipping.skipped) == ("committed", (("element", [key]),))
-    assert site.push("con", ["d", "element", [key]]).kind == "no_op"
+    assert (skipping.kind, skipping.skipped) == ("committed", (0,))
+    deleting = site.push("con", BUILD, ["d", "element", [key]])
+    assert (deleting.kind, deleting.skipped) == ("no_op", (1,))
     assert site.rejection(["u", "element", [key], {}]).code == "not_found"
     assert site.rejection(["u", "element", [key], {"status": 1}]).code == "invalid"
     assert site.rejection(expect=[["=", "element", [key], {"layer": "pipes"}]]).code == "conflict"
     assert site.push("con", expect=[["absent", "element", [key]]]).kind == "no_op"
     assert rows(site.folder, "SELECT status FROM element WHERE id='pipe'") == [(None,)]
+
+
+def test_a_delete_is_reported_only_if_the_row_may_still_exist(site: Site) -> None:  # P38
+    site.push("ed", ["i", "element", ["new"], {"storey": "S1"}], ["i", "comment", ["on new"], {"element": "new"}])
+    changes = [["d", "element", [key]] for key in ("nothing", "roof", "new")]
+    cascaded = ["d", "comment", ["on new"]]
+    outcome = site.push("ed", *changes, cascaded, only={"element": {"storey": "S1"}})
+    assert (outcome.kind, outcome.skipped) == ("committed", (1,))
+
+
+def test_skipped_operations_keep_their_index_under_an_earlier_contract(site: Site) -> None:  # M9
+    site.upgrade(lambda document: document["properties"].pop("secret_invoice"))
+    changes = [["d", "secret_invoice", ["secret-1"]], BUILD, ["u", "element", ["nothing"], {}]]
+    assert site.push("ed", *changes, missing="skip", contract=site.first.hash).skipped == (2,)
 
 
 def test_hidden_names_are_like_unknown_ones(site: Site) -> None:  # P32
@@ -146,7 +161,7 @@ def test_a_retry_gets_the_recorded_answer_under_any_selection(site: Site) -> Non
     changes = [["u", "element", ["roof"], {"status": "built"}], BUILD]
     more = {"id": ["c" * 32, 1], "missing": "skip"}
     first = site.push("con", *changes, only={"element": {"storey": "S1"}}, **more)
-    assert first.skipped == (("element", ["roof"]),)
+    assert first.skipped == (0,)
     assert site.push("con", *changes, **more) == first
 
 

@@ -166,14 +166,14 @@ def test_commits_without_visible_changes_only_move_the_cursor(site: Site) -> Non
     assert store.catch_up() == []
 
 
-def test_only_the_author_gets_id_tag_and_skipped_rows(site: Site) -> None:  # P39
+def test_only_the_author_gets_id_tag_and_skipped_operations(site: Site) -> None:  # P39
     author = Store(site, CONTRACTOR)
     other = Store(site, GUEST)
     changes = [["u", "element", ["wall"], {"storey": "S3"}], ["u", "element", ["gone"], {"storey": "S3"}]]
     site.push("con", changes, tag="mine", missing="skip")
     site.push("con", [["u", "settings", [1], {"secret_budget": "secret"}]])
     first, second = author.catch_up()
-    assert (first["tag"], first["skipped"], second["changes"]) == ("mine", [["element", ["gone"]]], [])
+    assert (first["tag"], first["skipped"], second["changes"]) == ("mine", [1], [])
     assert "id" in first and "id" in second
     assert [commit.keys() for commit in other.catch_up()] == [{"v", "at", "by", "kind", "changes"}]
 

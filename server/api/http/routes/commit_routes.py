@@ -12,7 +12,6 @@ from msgspec import UNSET, Meta, Struct, UnsetType
 from starlette.responses import Response
 
 from ....common.errors import BadRequest, CursorGone, Restoring, ShareliteError
-from ....common.model import SkippedRows
 from ....service.feed_access import CommitReader
 from ....service.permissions import ProjectAction
 from ....sync.history.row_history import CommitSummary
@@ -52,12 +51,12 @@ class Push(Struct):
 
 
 class PushResult(Struct, omit_defaults=True):
-    """`version`: of the commit. If the mutation was a no-op, `changed` is false. `skipped`: table and key of the
-    missing rows that it asked to skip."""
+    """`version`: of the commit. If the mutation was a no-op, `changed` is false. `skipped`: the indexes in
+    `changes` of the operations that missed their row."""
 
     version: int
     changed: bool = True
-    skipped: SkippedRows = ()
+    skipped: tuple[int, ...] = ()
 
 
 class LoggedCommit(CommitSummary, frozen=True, kw_only=True):
