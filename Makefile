@@ -1,7 +1,7 @@
 # Each target first installs what it needs. Steps that are up to date are skipped, without network access.
 RUN := @sh scripts/python.sh
 
-.PHONY: install develop demo cluster release docs format lint test test-slow test-all test-long record-slow-tests bench clean
+.PHONY: install develop demo cluster release docs format lint test test-slow test-all test-long bench clean
 
 install:      ## Python environment, browser client and demo, ready to serve
 	$(RUN) scripts/install.py
@@ -39,9 +39,6 @@ test-all: develop ## both; run this before you merge
 
 test-long: develop ## the long tests: other projects' suites, every crash point, many killed nodes
 	@.venv/bin/python scripts/test.py long
-
-record-slow-tests: develop ## measure which tests are too slow for `make test`; needs an idle machine
-	@.venv/bin/python scripts/test.py record
 
 bench: develop ## run all benchmarks and compare the results with their gates
 	@.venv/bin/python -m bench

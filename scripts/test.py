@@ -8,6 +8,7 @@ from __future__ import annotations
 import argparse
 import io
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -21,24 +22,6 @@ ROOT = Path(__file__).resolve().parent.parent
 BIN = ROOT / (".venv/Scripts" if sys.platform == "win32" else ".venv/bin")
 #: One test often starts several servers or a browser, so more workers than cores only slow each other down.
 WORKERS = min(max(os.cpu_count() or 2, 2), 6)
-#: The tests for Windows and macOS. Many others need /proc, Unix signals, network namespaces or Debian's programs.
-PORTABLE = (
-    "tests/unit/test_platforms.py",
-    "tests/unit/catalog/test_catalog.py",
-    "tests/unit/cluster/test_poller.py",
-    "tests/unit/storage/test_backup_stores.py",
-    "tests/unit/storage/test_opening_databases.py",
-    "tests/compat/test_any_platform.py",
-    "tests/compat/test_open_files.py",
-    "tests/http/test_backup_restore.py",
-    "tests/http/test_driver.py",
-    "tests/http/test_forks.py",
-    "tests/http/test_imports.py",
-    "tests/http/test_shared_text.py",
-    "tests/cluster/test_divergence.py",
-    "tests/shards/test_serve_shards.py",
-    "tests/crash/test_damaged_files.py",
-)
 
 
 class Check(NamedTuple):
@@ -61,9 +44,16 @@ def npm(name: str, *arguments: str) -> Check:
     return Check(name, (shutil.which("npm") or "npm", "--silent", *arguments))  # on Windows, npm is npm.cmd
 
 
+def portable_files() -> list[str]:
+    """The test files with the marker `portable`. `-m` would import the others too, which fails without Linux."""
+    marker = re.compile(r"^pytestmark = .*\bpytest\.mark\.portable\b", re.MULTILINE)
+    files = sorted(ROOT.glob("tests/**/test_*.py"))
+    return [path.relative_to(ROOT).as_posix() for path in files if marker.search(path.read_text("utf-8"))]
+
+
 def pytest(markers: str, *options: str) -> Check:
     workers = ("-n", str(WORKERS), "--dist", "loadgroup", "--max-worker-restart", "2")
-    files = () if sys.platform == "linux" else PORTABLE
+    files = () if sys.platform == "linux" else portable_files()
     return python(f"pytest: {markers}", "pytest", "-q", "--durations", "15", "-m", markers, *workers, *options, *files)
 
 
@@ -87,7 +77,7 @@ LINT = [
 LANES = {
     "lint": LINT,
     "quick": [
-        pytest("not slow and not long"),
+        pytest("(quick or not slow) and not long"),
         client("test:quick"),
         npm("tsc", "run", "typecheck", "--workspaces", "--if-present"),
         *mypy("linux"),
@@ -95,14 +85,13 @@ LANES = {
         *LINT,
     ],
     "slow": [
-        pytest("slow and not browser and not long"),
+        pytest("slow and not (quick or browser or long)"),
         client("test"),
         client("typecheck:api"),
         client("docs"),
         *mypy("win32", "--package", "sharelite"),
     ],
-    "browser": [pytest("slow and browser and not long")],
-    "record": [pytest("not (browser or processes or cluster or long)", "--record-slow-tests")],
+    "browser": [pytest("browser and not (quick or long)")],
     "long": [pytest("long", "-o", "faulthandler_timeout=7200"), client("test")],
 }
 

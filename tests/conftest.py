@@ -15,7 +15,7 @@ from xdist.scheduler import LoadGroupScheduling
 from xdist.workermanage import WorkerController
 
 from sharelite.platforms import system
-from tests.support.lanes import name_of, record_slow_tests, recorded_slow_tests, resources_of
+from tests.support.lanes import resources_of
 
 LONG = bool(os.environ.get("SHARELITE_LONG"))
 MEMORY = Path("/dev/shm")
@@ -35,15 +35,6 @@ settings.register_profile("long", deadline=None, max_examples=2000, print_blob=T
 settings.load_profile("long" if LONG else "every run")
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--record-slow-tests", action="store_true", help="rewrite tests/slow_tests.txt from this run")
-
-
-def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
-    if config.getoption("record_slow_tests"):
-        record_slow_tests(terminalreporter.getreports("passed"))
-
-
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Runs first, because `-m` and xdist read the markers in the same hook."""
@@ -52,8 +43,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         resources = resources_of(item)
         for resource in resources:
             item.add_marker(resource)
-        is_slow = resources or name_of(item.nodeid) in recorded_slow_tests()
-        if is_slow and item.get_closest_marker("quick") is None:
+        if resources:
             item.add_marker(pytest.mark.slow)
         if LONG and is_hypothesis_test(getattr(item, "obj", None)):
             item.add_marker(pytest.mark.long)

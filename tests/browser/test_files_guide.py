@@ -79,6 +79,7 @@ def sample(kind: str) -> str:
     return str(re.findall(rf"^```{kind}\n(.*?)^```$", (ROOT / "docs/files.md").read_text("utf-8"), re.M | re.S)[0])
 
 
+@pytest.mark.slow
 def test_the_contract_and_the_commands_of_the_guide_work(
     server: ServerThread, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

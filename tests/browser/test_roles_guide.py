@@ -30,6 +30,7 @@ def samples(kind: str) -> list[str]:
     return re.findall(rf"^```{kind}\n(.*?)^```$", (ROOT / PAGE).read_text("utf-8"), re.MULTILINE | re.DOTALL)
 
 
+@pytest.mark.slow
 def test_the_guide_shows_what_its_commands_print(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # P26
     shown, printed = run_page(PAGE, "site.schema.json", tmp_path, monkeypatch)
     assert printed == shown

@@ -228,6 +228,7 @@ def test_a_cluster_starts_with_one_three_or_five_nodes(tmp_path: Path, hosts: st
     assert not (tmp_path / "configs").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("which", ["raft", "peer"])
 def test_a_used_cluster_port_is_reported(tmp_path: Path, which: str) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:

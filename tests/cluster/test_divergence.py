@@ -22,6 +22,8 @@ from tests.support.server_thread import NOTES
 from tests.support.waiting import wait_for
 from tests.support.write_pipelines import row_digest
 
+pytestmark = pytest.mark.portable
+
 X = b"x"
 Y = b"y"
 Z = b"z"

@@ -25,6 +25,8 @@ from sharelite.cluster.raft_port import RECORD_LIMIT, Member, MembershipRejected
 from sharelite.common.errors import TooLarge, Unavailable
 from tests.support.raft_processes import KEY, TIMEOUT, RealCluster, RecordingOwner
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[RealCluster]:

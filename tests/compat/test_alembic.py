@@ -123,6 +123,7 @@ def kinds(server: ServerThread, project: str) -> list[str]:
     return [commit["kind"] for commit in commits]
 
 
+@pytest.mark.slow
 def test_upgrade_and_downgrade_appear_in_the_feed(server: ServerThread, tmp_path: Path) -> None:  # D8
     project = create_project(server)
     config = environment(tmp_path, server, project)
@@ -142,6 +143,7 @@ def test_upgrade_and_downgrade_appear_in_the_feed(server: ServerThread, tmp_path
     engine.dispose()
 
 
+@pytest.mark.slow
 def test_batch_operations_rebuild_and_rename_tables(server: ServerThread, tmp_path: Path) -> None:  # D8
     project = create_project(server)
     config = environment(tmp_path, server, project)
@@ -285,6 +287,7 @@ def test_one_batch_swaps_replaces_drops_and_adds_columns(chats: Chats) -> None: 
     assert found.get_unique_constraints("chat") == [{"name": "one_code", "column_names": ["mode"]}]
 
 
+@pytest.mark.slow
 def test_constraints_are_added_and_dropped_by_name_also_outside_a_batch(chats: Chats) -> None:  # D8
     chats.op.drop_constraint("one_code", "chat")
     chats.op.drop_constraint("chat_parent", "chat")
@@ -298,6 +301,7 @@ def test_constraints_are_added_and_dropped_by_name_also_outside_a_batch(chats: C
     assert {each["name"] for each in found.get_foreign_keys("message")} == {None, "answer"}
 
 
+@pytest.mark.slow
 def test_a_rebuild_keeps_the_peculiarities_of_an_imported_table(
     server: ServerThread, tmp_path: Path
 ) -> None:  # Q14, D8

@@ -29,6 +29,8 @@ from tests.support.server_process import TIMEOUT, RunningServer
 from tests.support.server_thread import NOTES, ServerThread
 from tests.support.waiting import wait_for
 
+pytestmark = pytest.mark.portable
+
 
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:

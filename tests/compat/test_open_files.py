@@ -10,6 +10,7 @@ from pathlib import Path
 from threading import Event
 
 import apsw
+import pytest
 
 from sharelite.backup.uploader import Uploader, UploadTask
 from sharelite.catalog.catalog import Catalog
@@ -22,6 +23,8 @@ from sharelite.storage.snapshots.chunk_store import ChunkStore
 from tests.support.server_process import TIMEOUT
 from tests.support.write_pipelines import SCENE
 from tests.unit.catalog.test_catalog import run
+
+pytestmark = pytest.mark.portable
 
 #: Seconds for which a reader keeps its file open, so that an operation that does not wait for it fails.
 HOLD = 0.3

@@ -80,6 +80,7 @@ class Author(Base):
     name: Mapped[str] = mapped_column(String(40), unique=True)
 
 
+@pytest.mark.slow
 def test_objects_are_stored_and_found(empty: Engine) -> None:  # D7
     Base.metadata.create_all(empty)
     with Session(empty) as session:
@@ -120,6 +121,7 @@ def test_a_table_without_a_key_has_none(empty: Engine) -> None:  # D7
     assert inspect(empty).get_pk_constraint("bare")["constrained_columns"] == []
 
 
+@pytest.mark.slow
 def test_a_transaction_is_one_commit_and_savepoints_roll_back(notes: Engine) -> None:  # D7
     with notes.begin() as connection:
         connection.execute(insert(NOTE), [{"id": f"n{number}", "text": "x"} for number in range(2500)])

@@ -240,6 +240,7 @@ def run_program(server: ServerThread, seed: int, steps: int = STEPS) -> None:
     ours.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(12))
 def test_a_random_program_behaves_as_with_sqlite3(server: ServerThread, seed: int) -> None:  # D1
     run_program(server, seed)

@@ -13,7 +13,7 @@ from playwright.sync_api import expect, sync_playwright
 
 from scripts import windows
 from scripts.browser import FLAGS, find
-from scripts.test import PORTABLE
+from scripts.test import portable_files
 from scripts.windows import windows_path
 from tests.browser.test_hello_example import add
 from tests.shards.test_serve_shards import is_unlocked
@@ -52,7 +52,7 @@ def test_the_portable_tests_pass(tmp_path: Path) -> None:  # X1, X2
     folder = f"--basetemp={windows_path(tmp_path / 'tests')}"
     # This test expects a stack overflow to end the process. Wine ends only the thread.
     overflow = "tests/http/test_shared_text.py::test_hostile_updates_are_deleted_and_the_others_kept"
-    run_tests([*windows.WINE, str(windows.PYTHON)], folder, "--deselect", overflow, *PORTABLE)
+    run_tests([*windows.WINE, str(windows.PYTHON)], folder, "--deselect", overflow, *portable_files())
 
 
 def test_a_node_in_a_cluster_with_linux_has_the_same_snapshots(tmp_path: Path) -> None:  # X1

@@ -28,6 +28,8 @@ from tests.support.small_disks import disks, fill
 from tests.support.tenants import Caller, login
 from tests.support.waiting import wait_for
 
+pytestmark = pytest.mark.slow
+
 OWNER = "ada:acme:owner"
 CLOUD = AssetFiles({"cloud.laz": random.Random(1).randbytes(2 * PIECE + 1000)})
 SMALL = AssetFiles({"small.txt": b"small"})

@@ -12,6 +12,7 @@ from tests.support.asset_model_server import KilledModelServer, ModelServer
 BACKUPS = pytest.mark.parametrize("is_backup_shared", [False, True], ids=["separate", "same address"])
 
 
+@pytest.mark.slow
 @BACKUPS
 def test_kept_versions_can_read_their_files(tmp_path: Path, is_backup_shared: bool) -> None:  # J18, J25, J26, J27, J28
     AssetModel(ModelServer(tmp_path, is_backup_shared), seed=int(is_backup_shared)).run(steps=58)

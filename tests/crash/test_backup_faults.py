@@ -268,6 +268,7 @@ def test_a_restore_on_a_full_disk_fails_and_leaves_no_files(two_versions: TwoVer
     assert list((tmp_path / "mine").iterdir()) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("status", "code", "advice", "times"),
     [

@@ -19,6 +19,8 @@ from tests.support.write_pipelines import Client, insert, new_pipeline, reopen_p
 from tests.unit.project.test_search import TEXT as STRING
 from tests.unit.project.test_search import table
 
+pytestmark = [pytest.mark.slow, pytest.mark.portable]
+
 TEXT = "A sound text. " * 10
 ROWS = 300
 ALL = [[f"{n:03}", TEXT] for n in range(ROWS)]

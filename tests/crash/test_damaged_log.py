@@ -36,6 +36,8 @@ from tests.support.write_pipelines import (
     run_batch,
 )
 
+pytestmark = pytest.mark.slow
+
 COUNT = "SELECT count(*) FROM note"
 
 

@@ -23,6 +23,8 @@ from tests.support.markers import files_with, sweep_chunks
 from tests.support.write_pipelines import SCENE, insert, update
 from tests.unit.project.test_history_random import State, state
 
+pytestmark = pytest.mark.slow
+
 
 def edit(*operations: Operation) -> Mutation:
     return Mutation("ann", Edit(operations))

@@ -79,6 +79,7 @@ def test_an_import_resumes_after_the_server_was_killed(tmp_path: Path) -> None: 
         assert found["state"] == "ready" and found["report"]["rows"] == {"t": 200_000}
 
 
+@pytest.mark.slow
 def test_files_of_ended_imports_are_deleted_later(tmp_path: Path) -> None:
     with ServerThread(tmp_path / "data") as first:
         name = first.http.post("/v1/imports", json={"name": "old", "size": 9}).json()["id"]
@@ -90,6 +91,7 @@ def test_files_of_ended_imports_are_deleted_later(tmp_path: Path) -> None:
         assert list((tmp_path / "data" / "imports").iterdir()) == []
 
 
+@pytest.mark.slow
 def test_concurrent_imports_of_one_name_create_one_project(tmp_path: Path) -> None:  # L11
     content = database_bytes(tmp_path / "sample.db", SAMPLE)
     with ServerThread(tmp_path / "data") as server:
@@ -106,6 +108,7 @@ def test_concurrent_imports_of_one_name_create_one_project(tmp_path: Path) -> No
         assert len(list((tmp_path / "data" / "projects").iterdir())) == 1
 
 
+@pytest.mark.slow
 def test_deleting_an_imported_project_deletes_its_base_file(tmp_path: Path) -> None:  # L11
     with ServerThread(tmp_path / "data") as server:
         project = import_file(server.http, database_bytes(tmp_path / "sample.db", SAMPLE), "gone")["project"]

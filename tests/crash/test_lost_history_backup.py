@@ -21,6 +21,8 @@ from tests.support.server_thread import ServerThread
 from tests.support.waiting import wait_for
 from tests.unit.sync.test_long_values import NOTES, prose
 
+pytestmark = pytest.mark.slow
+
 TEXT = prose(5_000)
 
 

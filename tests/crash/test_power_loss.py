@@ -32,6 +32,8 @@ from tests.support.write_pipelines import (
 from tests.support.write_pipelines import put as upsert
 from tests.unit.project.test_project import open_project
 
+pytestmark = pytest.mark.slow
+
 
 class Ack(NamedTuple):
     """A mutation, and the number of disk steps at its acknowledgement."""

@@ -27,6 +27,8 @@ from tests.support.faulty_disk import FaultyFiles, Steps
 from tests.support.in_process_workers import resources_on
 from tests.support.write_pipelines import SCENE, insert
 
+pytestmark = pytest.mark.slow
+
 Scenario = Callable[[Catalog, SnapshotStores], Awaitable[Any]]
 
 

@@ -9,6 +9,8 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from sharelite.backup.project_restorer import no_progress
 from sharelite.backup.restore_all import restore_everything
 from sharelite.storage.files import Files
@@ -22,6 +24,8 @@ from tests.support.server_thread import ServerThread
 from tests.support.small_disks import disks, fill
 from tests.support.tenants import Caller, login
 from tests.support.waiting import wait_for
+
+pytestmark = pytest.mark.slow
 
 
 def move_pipe(layer: str) -> dict[str, Any]:

@@ -73,6 +73,7 @@ def assert_intact(here: PublishingProject, folder: Path) -> None:
     assert here.publisher.snapshots.names() == Snapshots(Files(), here.folder, ManifestCache()).names()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stride", [7, pytest.param(1, marks=pytest.mark.long)])
 def test_publishing_a_snapshot_is_atomic_if_killed_at_any_step(
     edited_project: Path, tmp_path: Path, stride: int
@@ -93,6 +94,7 @@ def test_publishing_a_snapshot_is_atomic_if_killed_at_any_step(
     assert step > 60, f"only {step} steps"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stride", [3, pytest.param(1, marks=pytest.mark.long)])
 @pytest.mark.parametrize("once", [True, False])
 def test_publishing_a_snapshot_recovers_from_a_full_disk(
@@ -126,6 +128,7 @@ def test_publishing_a_snapshot_recovers_from_a_full_disk(
     assert step > 20, f"only {step} steps"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, *[pytest.param(n, marks=pytest.mark.long) for n in range(1, 40)]])
 def test_a_power_loss_at_any_moment_leaves_only_intact_snapshots(tmp_path: Path, seed: int) -> None:  # I4
     """Every published snapshot is intact, and the next one equals a snapshot that hashes everything."""

@@ -82,6 +82,7 @@ RIGHTS: list[tuple[str, str, dict[str, Any], list[int]]] = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("method", "path", "more", "expected"), RIGHTS, ids=[f"{r[0]} {r[1]}" for r in RIGHTS])
 def test_each_role_has_exactly_its_permissions(
     secured: ServerWithKeys, method: str, path: str, more: dict[str, Any], expected: list[int]
@@ -215,6 +216,7 @@ def test_a_reader_cannot_use_the_client_id_of_an_editor(secured: ServerWithKeys)
         assert editor.receive()["commits"][0]["id"] == [editor.client, 1]
 
 
+@pytest.mark.slow
 def test_a_reader_gets_an_answer_to_each_of_many_pushes(secured: ServerWithKeys) -> None:  # P3, W9
     project = secured.project()
     with secured.open(project, secured.make("eve", {project: "reader"})) as reader:
@@ -284,6 +286,7 @@ def test_the_client_id_of_a_reader_who_becomes_an_editor_is_reserved(secured: Se
         assert ada.receive()["commits"][0]["by"] == "ada"
 
 
+@pytest.mark.slow
 def test_public_projects_are_readable_without_a_token(tmp_path: Path) -> None:  # P5
     with ServerWithKeys(tmp_path) as server:
         visible = server.public_project()
@@ -474,6 +477,7 @@ def test_a_server_function_is_called_by_its_name(tmp_path: Path) -> None:  # M16
         assert (unknown.status_code, unknown.json()["error"]["code"]) == (404, "unknown_function")
 
 
+@pytest.mark.slow
 def test_contracts_of_the_folder_are_loaded_at_startup(tmp_path: Path) -> None:  # C7
     (tmp_path / "contracts").mkdir()
     with pytest.raises(NoContracts), ServerThread(tmp_path / "data", contracts=tmp_path / "contracts"):
@@ -490,6 +494,7 @@ def test_a_data_directory_serves_one_process_at_a_time(tmp_path: Path) -> None: 
             pass
 
 
+@pytest.mark.slow
 def test_data_survives_a_restart(tmp_path: Path) -> None:  # L1
     with ServerThread(tmp_path / "data") as server:
         project = server.project("kept")
@@ -519,6 +524,7 @@ def test_shutdown_tells_clients_when_to_reconnect(tmp_path: Path) -> None:  # W5
             assert [line for line in lines if line.startswith("id")] == []
 
 
+@pytest.mark.slow
 def test_a_client_that_loses_read_access_gets_no_more_commits(tmp_path: Path) -> None:  # P9
     with ServerWithKeys(tmp_path) as server:
         project = server.public_project()
@@ -558,6 +564,7 @@ def test_a_client_cannot_claim_to_be_another_sender(tmp_path: Path) -> None:  # 
             assert owner.receive()["by"] == {"user": "anonymous", "role": "reader", "can_edit": False}
 
 
+@pytest.mark.slow
 def test_access_lost_during_the_handshake_ends_the_connection(tmp_path: Path) -> None:  # P9
     with ServerWithKeys(tmp_path) as server:
         project = server.project()

@@ -25,6 +25,8 @@ from tests.support.project_assets import PIECE, AssetFiles, ProjectAssets
 from tests.support.server_thread import ServerThread
 from tests.support.waiting import wait_for
 
+pytestmark = pytest.mark.slow
+
 FAST_BACKUP = BackupPolicy(quiet_seconds=0.02, max_lag_seconds=0.5)
 PLAN = AssetFiles({"plan.png": b"plan"})
 MESH = AssetFiles({"mesh.glb": b"mesh", "mesh.bin": b"vertices"})

@@ -116,6 +116,7 @@ def test_an_upload_continues_where_it_stopped_on_a_host_that_answers(server: Ser
     assert begun.download(ASSET) == FILES
 
 
+@pytest.mark.slow
 def test_transfers_outlast_temporary_errors(
     server: ServerThread, project: str, source: Path, tmp_path: Path
 ) -> None:  # J19

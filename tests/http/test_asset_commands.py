@@ -17,6 +17,8 @@ from tests.support.command_line import error_of, notes_of, output_of
 from tests.support.project_assets import LAYERS, PIECE, AssetFiles, ProjectAssets, read_folder, write_folder
 from tests.support.server_thread import ServerThread
 
+pytestmark = pytest.mark.slow
+
 HOUSE = AssetFiles({"house.gltf": b"{}", "house.bin": b"mesh", "textures/墙 1.png": b"png"})
 PHOTO = AssetFiles({"photo.jpg": b"jpeg"})
 CLOUD = AssetFiles({"a": b"before", "cloud.laz": b"c" * (PIECE + 1)})

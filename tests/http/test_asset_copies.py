@@ -31,6 +31,7 @@ def origin(server: ServerThread) -> ProjectAssets:
     return ProjectAssets.create(server.http, server.new_name())
 
 
+@pytest.mark.slow
 def test_a_fork_shares_the_assets_of_its_rows_and_meta(origin: ProjectAssets) -> None:  # J25
     for asset in (PLAN, MESH, CLOUD):
         origin.add(asset)
@@ -44,6 +45,7 @@ def test_a_fork_shares_the_assets_of_its_rows_and_meta(origin: ProjectAssets) ->
     assert origin.workspace_bytes() < before + PIECE
 
 
+@pytest.mark.slow
 def test_a_fork_of_an_earlier_version_and_a_rollback_have_its_assets(origin: ProjectAssets) -> None:  # J25
     first = origin.set_layer("l", origin.add(PLAN).ref)
     origin.set_layer("l", origin.add(MESH).ref)
@@ -132,6 +134,7 @@ def test_repeating_an_interrupted_merge_keeps_the_pin_that_it_had_written(
     assert target.download(MESH) == MESH.files
 
 
+@pytest.mark.slow
 def test_invented_ids_get_few_pins_and_do_not_displace_real_ones(origin: ProjectAssets) -> None:  # J18, J25
     origin.set_layer("l", " ".join(f"asset:{number:064x}/a" for number in range(5000)) + origin.add(PLAN).ref)
     fork = origin.fork()
@@ -179,6 +182,7 @@ def test_the_pins_of_forks_count_towards_the_quota(origin: ProjectAssets) -> Non
     assert (refused.status_code, "over_quota" in refused.text) == (429, True)
 
 
+@pytest.mark.slow
 def test_only_copies_with_references_need_the_store(tmp_path: Path) -> None:  # J19, J25
     (tmp_path / "broken").touch()
     with ServerThread(tmp_path / "data", assets=str(tmp_path / "broken")) as server:

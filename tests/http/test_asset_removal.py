@@ -19,6 +19,8 @@ from tests.support.project_assets import PIECE, AssetFiles, ProjectAssets
 from tests.support.server_thread import TIMEOUT, ServerThread
 from tests.support.waiting import wait_for
 
+pytestmark = pytest.mark.slow
+
 PLAN, MESH, PHOTO, UNUSED = (AssetFiles({name: name.encode()}) for name in ("plan", "mesh", "photo", "unused"))
 CLOUD = AssetFiles({"cloud.laz": bytes(PIECE + 10)})
 

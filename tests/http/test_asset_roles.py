@@ -120,6 +120,7 @@ def site(server: ServerThread) -> Site:
     return Site(server)
 
 
+@pytest.mark.slow
 def test_a_role_gets_the_assets_of_the_rows_that_it_sees(site: Site) -> None:  # J24
     assets = [site.assets.add({"a": bytes([number])}) for number in range(7)]
     model, optional, texture, scan, mesh, picture, photo = (each.ref for each in assets)
@@ -276,6 +277,7 @@ def test_a_member_waits_for_only_one_upload_of_guests(server: ServerThread, site
     assert order == ["guest", "member", "guest", "guest"]
 
 
+@pytest.mark.slow
 def test_the_search_for_visible_rows_has_a_time_limit(tmp_path: Path) -> None:  # J24
     asset = AssetFiles({"a": b"a"})
     with ServerThread(tmp_path, authenticate=login, limits=Limits(sql_read_seconds=0.001)) as server:

@@ -64,6 +64,7 @@ def test_ranges_cross_pieces_and_stay_inside_their_file(assets: ProjectAssets) -
     assert assets.http.head(url).headers["content-length"] == str(len(CLOUD))
 
 
+@pytest.mark.slow
 def test_an_upload_continues_after_a_restart(tmp_path: Path) -> None:  # J16, J17
     asset = AssetFiles({"cloud.laz": CLOUD})
     with ServerThread(tmp_path) as server:

@@ -33,6 +33,8 @@ from tests.support.import_export import import_file
 from tests.support.server_thread import NOTES, TIMEOUT, LiveSocket, ServerThread
 from tests.support.waiting import wait_for
 
+pytestmark = pytest.mark.portable
+
 WEBHOOKS = "/v1/workspaces/hooks/webhooks"
 FAST_BACKUP = BackupPolicy(quiet_seconds=0.05, max_lag_seconds=1.0)
 SNAPSHOTS = SnapshotPolicy(quiet_seconds=0.05, min_interval_seconds=0.0)
@@ -71,6 +73,7 @@ def restore(server: ServerThread, **body: Any) -> httpx.Response:
     return server.http.post("/v1/backup/restore", json=body)
 
 
+@pytest.mark.slow
 def test_a_restored_project_cannot_be_merged_with_its_fork(server: ServerThread) -> None:  # H9
     plan = HttpProject(server)
     plan.do(["i", "note", ["a"], {"text": "a"}])
@@ -83,6 +86,7 @@ def test_a_restored_project_cannot_be_merged_with_its_fork(server: ServerThread)
         assert error(rejected) == (409, "unrelated") and "restored" in rejected.text
 
 
+@pytest.mark.slow
 def test_a_project_is_restored_in_place_and_its_clients_continue(server: ServerThread) -> None:  # A3, A4
     project = server.project("Plan")
     before = write_three_versions(server, project)
@@ -176,6 +180,7 @@ def test_a_project_can_be_restored_as_a_new_one(server: ServerThread) -> None:  
     assert (missing.status_code, "the newest is 4" in missing.text) == (422, True)
 
 
+@pytest.mark.slow
 def test_restored_projects_are_named_with_their_workspace(tmp_path: Path) -> None:
     kept = tmp_path / "kept"
     with ServerThread(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP) as server:
@@ -188,6 +193,7 @@ def test_restored_projects_are_named_with_their_workspace(tmp_path: Path) -> Non
     assert all("restored acme/Plan at version 1" in each.output for each in (everything, one))
 
 
+@pytest.mark.slow
 def test_restoring_as_a_new_project_does_not_change_the_backup(tmp_path: Path) -> None:  # A3, A6
     kept = tmp_path / "kept"
     aside = tmp_path / "aside"
@@ -240,6 +246,7 @@ def test_a_restored_copy_is_private_and_gets_members_only_on_request(server: Ser
         assert (info["public"], copy[:2]) == (False, project[:2])
 
 
+@pytest.mark.slow
 def test_restoring_everything_does_not_bring_revoked_access_back(tmp_path: Path) -> None:  # A12
     kept = tmp_path / "kept"
     with ServerThread(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP) as server:
@@ -324,6 +331,7 @@ def test_a_writing_program_continues_after_a_restore(server: ServerThread) -> No
     assert set(texts(server, project)) == {"one", "four"}
 
 
+@pytest.mark.slow
 def test_a_whole_data_directory_is_restored_to_a_point_in_time(tmp_path: Path) -> None:  # A3, A5
     kept = tmp_path / "kept"
     with ServerThread(tmp_path / "data", backup=str(kept), backup_policy=FAST_BACKUP, snapshots=SNAPSHOTS) as server:

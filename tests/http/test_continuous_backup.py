@@ -27,6 +27,8 @@ from tests.support.backup_stores import backup_index, make_bucket, s3_server, wa
 from tests.support.server_thread import ServerThread
 from tests.support.waiting import wait_for
 
+pytestmark = pytest.mark.slow
+
 FAST_BACKUP = BackupPolicy(quiet_seconds=0.05, max_lag_seconds=1.0)
 SNAPSHOTS = SnapshotPolicy(quiet_seconds=0.05, min_interval_seconds=0.0)
 

@@ -11,6 +11,8 @@ from sharelite.schema.contract_inference import empty_contract
 from tests.support.http_project import Sql, error
 from tests.support.server_thread import ServerThread
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:

@@ -67,6 +67,7 @@ def shell(server: ServerThread, *args: str, script: str = "") -> str:
     return done.output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", EVIL)
 def test_names_cannot_inject_sql(own: Sql, name: str) -> None:  # Q6, Q13
     own.run("CREATE TABLE note(id INTEGER PRIMARY KEY, text TEXT)")

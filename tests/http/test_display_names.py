@@ -47,10 +47,12 @@ def assert_every_write_has_the_name(server: ServerThread) -> None:
     assert {(each["by"], each["by_name"]) for each in commits} == {("bob", "Bob")}
 
 
+@pytest.mark.slow
 def test_the_history_has_the_name_of_a_user_who_has_left(server: ServerThread) -> None:  # H18
     assert_every_write_has_the_name(server)
 
 
+@pytest.mark.slow
 def test_changes_of_tables_and_csv_imports_have_the_name(server: ServerThread) -> None:  # H18
     ada = Caller(server, "ada:acme:owner")
     path = f"projects/{ada.do('POST', 'workspaces/acme/projects', {})['id']}"

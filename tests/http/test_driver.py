@@ -31,6 +31,8 @@ from tests.support.server_process import RunningServer
 from tests.support.server_thread import TIMEOUT, ServerThread
 from tests.support.write_pipelines import SCENE
 
+pytestmark = pytest.mark.portable
+
 INSERT = "INSERT INTO note(id, text) VALUES (?, ?)"
 
 
@@ -115,6 +117,7 @@ PROGRAM: list[tuple[str, Any]] = [
 ]  # fmt: skip
 
 
+@pytest.mark.slow
 def test_a_program_gives_the_same_results_as_with_sqlite3(ann: Connection) -> None:  # D1
     theirs = sqlite3.connect(":memory:")
     theirs.execute("CREATE TABLE note(id TEXT PRIMARY KEY, text TEXT)")
@@ -285,6 +288,7 @@ def test_large_integer_keys_stay_integers(server: ServerThread) -> None:  # Q1, 
         assert rejected.value.key == [2**61]
 
 
+@pytest.mark.slow
 def test_executemany_sends_few_messages(ann: Connection, bob: Connection) -> None:  # D1
     before = bob.version
     cursor = bob.executemany(INSERT, ((f"n{place:05}", "x") for place in range(2500)))
@@ -297,6 +301,7 @@ def test_executemany_sends_few_messages(ann: Connection, bob: Connection) -> Non
     assert len(ids(bob)) == 2509
 
 
+@pytest.mark.slow
 def test_executemany_names_the_failing_parameter_set(bob: Connection) -> None:  # D1
     cursor = bob.cursor()
     with pytest.raises(sharelite.IntegrityError) as found:
@@ -324,6 +329,7 @@ def test_a_statement_is_prepared_once_and_kept(url: str) -> None:
         ann.execute("SELECT 1")
 
 
+@pytest.mark.slow
 def test_many_long_statements_can_be_prepared(ann: Connection) -> None:
     for number in range(10):
         assert ann.execute(f"SELECT {number} -- " + "x" * 900_000).fetchall() == [(number,)]

@@ -30,6 +30,8 @@ from tests.support.server_thread import LONG_LEASES, TIMEOUT, ServerThread
 from tests.support.waiting import wait_for
 from tests.support.write_pipelines import SCENE
 
+pytestmark = pytest.mark.slow
+
 INSERT = "INSERT INTO note(id, text) VALUES (?, ?)"
 FORKS = """
 import os, sys

@@ -27,6 +27,8 @@ from tests.support.markers import files_with, is_erased, sweep_chunks
 from tests.support.server_thread import TIMEOUT, ServerThread
 from tests.support.waiting import wait_for
 
+pytestmark = pytest.mark.slow
+
 MARKER = "zq7marker"
 BACKUP = BackupPolicy(quiet_seconds=0.05, max_lag_seconds=1.0, grace_seconds=0.0)
 NOTES = "SELECT id, text FROM note ORDER BY id"

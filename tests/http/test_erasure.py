@@ -24,6 +24,8 @@ from tests.support.replicas import take_offline, trim
 from tests.support.server_thread import NOTES, TIMEOUT, ServerThread
 from tests.support.waiting import wait_for
 
+pytestmark = pytest.mark.slow
+
 MARKER = "zq7marker"
 BACKUP = BackupPolicy(quiet_seconds=0.05, days=0.0, grace_seconds=1.0, sweep_seconds=0.0)
 SNAPSHOTS = SnapshotPolicy(quiet_seconds=0.05, min_interval_seconds=0.0, sweep_seconds=0.0)

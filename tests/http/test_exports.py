@@ -26,6 +26,8 @@ from tests.support.import_export import content, export_bytes, import_file
 from tests.support.server_thread import NOTES, ServerThread
 from tests.support.write_pipelines import SCENE
 
+pytestmark = pytest.mark.slow
+
 FORMATS = ("db", "sql", "json", "csv", "zip", "ndjson")
 
 

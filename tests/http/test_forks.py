@@ -18,6 +18,8 @@ from tests.support.backup_stores import wait_for_backup
 from tests.support.http_project import HttpProject, error
 from tests.support.server_thread import ServerThread
 
+pytestmark = [pytest.mark.slow, pytest.mark.portable]
+
 NOTES = "SELECT id, text FROM note ORDER BY id"
 
 

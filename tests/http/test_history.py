@@ -50,6 +50,7 @@ def test_version_names_follow_the_rules_for_names(plan: HttpProject) -> None:  #
     assert named("Plan", version=1).json() == named("Plan", version=1).json(), "a repeated request has the same result"
 
 
+@pytest.mark.slow
 def test_a_rollback_is_a_commit_of_the_differences(plan: HttpProject) -> None:  # H5
     plan.do(["i", "layer", ["l"], {"title": "base"}], ["i", "note", ["a"], {"text": "one", "size": 5, "layer": "l"}])
     target = plan.do(["i", "note", ["b"], {"text": "stays"}])
@@ -159,6 +160,7 @@ def test_a_rollback_omits_invalid_values_only_on_request(server: ServerThread) -
     assert sorted(error["key"] for error in result["skipped"]) == [["a"], ["c"]]
 
 
+@pytest.mark.slow
 def test_a_rollback_across_a_table_rewrite_is_rejected_or_partial(
     server: ServerThread,
 ) -> None:  # H6
@@ -179,6 +181,7 @@ def test_a_rollback_across_a_table_rewrite_is_rejected_or_partial(
     assert plan.rows("SELECT id, text, of FROM note ORDER BY id") == [["a", "one", None], ["b", "b", "a"]]
 
 
+@pytest.mark.slow
 def test_history_follows_renamed_and_converted_properties(server: ServerThread) -> None:  # H4, H6, C11
     plan = HttpProject(server, _notes())
     first = plan.do(["i", "note", ["a"], {"text": "1"}], ["i", "note", ["b"], {"text": "b", "of": "a"}])
@@ -230,6 +233,7 @@ def test_row_history_names_the_last_editor_of_each_property(plan: HttpProject) -
     assert error(plan.http.get(f"{plan.at}/history?table=note&key=a")) == (400, "bad_request")
 
 
+@pytest.mark.slow
 def test_the_command_line_covers_named_versions_diffs_forks_and_restores(
     server: ServerThread, plan: HttpProject
 ) -> None:

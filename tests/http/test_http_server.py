@@ -37,6 +37,7 @@ def test_a_connection_sends_small_writes_at_once() -> None:
             assert accepted.getsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY)
 
 
+@pytest.mark.slow
 def test_the_keep_alive_timeout_does_not_end_a_pipelined_request() -> None:
     """The second request arrives before the first one is answered, and takes longer than the timeout."""
     asyncio.run(asyncio.wait_for(_send_two_requests(), 30))

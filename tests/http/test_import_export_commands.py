@@ -20,6 +20,8 @@ from tests.support.import_export import content, send
 from tests.support.server_thread import NOTES, ServerThread
 from tests.support.terminal import at_terminal
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:

@@ -20,6 +20,8 @@ from tests.support.foreign_databases import SAMPLE, database_bytes
 from tests.support.import_export import import_error, import_file, send, upload, wait_for_import
 from tests.support.server_thread import ServerThread, location
 
+pytestmark = [pytest.mark.slow, pytest.mark.portable]
+
 OCTETS = {"content-type": "application/octet-stream"}
 
 

@@ -15,6 +15,8 @@ from sharelite.access.auth import Identity
 from sharelite.config import Limits
 from tests.support.server_thread import ServerThread
 
+pytestmark = pytest.mark.slow
+
 USERS = {"ann": Identity("ann", admin=True), "eve": Identity("eve", {"default": "member"})}
 
 

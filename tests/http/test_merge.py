@@ -52,6 +52,7 @@ def merge(here: HttpProject, there: HttpProject, **more: Any) -> Any:
     return answer.json()
 
 
+@pytest.mark.slow
 def test_a_merge_is_one_commit_of_the_changes_in_the_fork(server: ServerThread, plan: HttpProject) -> None:  # H9
     other = fork(server, plan)
     other.do(["u", "note", ["a"], {"text": "there"}], ["i", "note", ["d"], {"text": "new"}], ["d", "note", ["c"]])
@@ -125,6 +126,7 @@ def test_identical_changes_on_both_sides_are_not_repeated(server: ServerThread, 
     assert plan.rows(ROWS) == [["a", "a", 1], ["b", "b", 1], ["c", "again", None]]
 
 
+@pytest.mark.slow
 def test_concurrent_merges_do_not_interfere(server: ServerThread, plan: HttpProject) -> None:  # H12
     other = fork(server, plan)
     for round in range(5):
@@ -245,6 +247,7 @@ def step(rng: random.Random, plan: HttpProject) -> None:
         plan.do(["u", "note", [rng.choice(there)], values])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(40 if os.environ.get("SHARELITE_LONG") else 12))
 def test_merging_in_both_directions_gives_equal_rows(
     server: ServerThread, plan: HttpProject, seed: int

@@ -50,6 +50,7 @@ class Plan(BaseModel):
     settings: Settings = Settings()
 
 
+@pytest.mark.slow
 def test_null_and_the_default_of_a_nullable_property_differ(server: ServerThread) -> None:
     sql = Sql(server, Plan.model_json_schema())
     sql.run("INSERT INTO item(id) VALUES('a')", "INSERT INTO item VALUES('b', NULL)")

@@ -15,6 +15,8 @@ from sharelite.storage.snapshots.manifest import CHUNK
 from tests.support.http_project import HttpProject, error
 from tests.support.server_thread import ServerThread
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:

@@ -14,6 +14,8 @@ import pytest
 import sharelite
 from tests.support.server_thread import LiveSocket, ServerThread
 
+pytestmark = pytest.mark.slow
+
 
 class ClientState(NamedTuple):
     """What a client remembers of the commits that the copy lacks."""

@@ -42,6 +42,7 @@ def test_every_route_is_described() -> None:  # W8
     assert missing == set()
 
 
+@pytest.mark.slow
 def test_every_schema_is_valid() -> None:  # W8
     for schema in DOCUMENT["components"]["schemas"].values():
         Draft202012Validator.check_schema(schema)

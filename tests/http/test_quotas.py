@@ -110,6 +110,7 @@ def test_an_unfinished_import_counts_with_its_size(ada: Tenant) -> None:  # W19
     assert ada.used("bytes") == 600_000
 
 
+@pytest.mark.slow
 def test_a_full_workspace_reads_exports_and_deletes(ada: Tenant) -> None:  # W20
     ada.limit(bytes=MIB)
     large = ada.add()
@@ -145,6 +146,7 @@ def test_a_full_workspace_names_no_versions(ada: Tenant) -> None:  # W20
     ada.do("DELETE", named)
 
 
+@pytest.mark.slow
 def test_dropping_history_frees_bytes(ada: Tenant) -> None:  # W20
     ada.limit(bytes=MIB)
     project = ada.add()
@@ -155,6 +157,7 @@ def test_dropping_history_frees_bytes(ada: Tenant) -> None:  # W20
     wait_for(lambda: ada.write(project, "more") == 200, 60)
 
 
+@pytest.mark.slow
 def test_a_full_workspace_exports_its_latest_typing(ada: Tenant) -> None:  # W20
     project = ada.add(contract=text_contract())
     ada.do("POST", f"projects/{project}/mutations", {"changes": [["i", "note", ["n"], {}], *typed("hello")]})
@@ -204,6 +207,7 @@ def test_usage_is_known_on_followers_and_after_a_restart(tmp_path: Path) -> None
         assert Tenant(server, "acme").used("bytes") > MIB
 
 
+@pytest.mark.slow
 def test_one_workspace_cannot_take_all_open_projects(tmp_path: Path) -> None:  # W19
     with ServerThread(tmp_path / "data", authenticate=login, limits=Limits(open_projects=4)) as server:
         acme = Tenant(server)

@@ -17,6 +17,8 @@ from tests.support.foreign_databases import SAMPLE, create_database
 from tests.support.import_export import content, import_file
 from tests.support.server_thread import ServerThread
 
+pytestmark = pytest.mark.slow
+
 ROUTES: dict[str, Any] = {
     "type": "object",
     "properties": {

@@ -26,6 +26,8 @@ from tests.support.server_thread import TIMEOUT, ServerThread
 from tests.support.sql_websocket import Rejection, sql_socket
 from tests.support.waiting import wait_for
 
+pytestmark = pytest.mark.slow
+
 #: 12 values of 60 MB at the same time, without a loop in which SQLite could be interrupted.
 WIDE = "length(max(" + ", ".join(f"CAST(zeroblob({60_000_000 + n}) AS TEXT)" for n in range(12)) + "))"
 #: Takes minutes, also without a loop.

@@ -106,6 +106,7 @@ def test_the_rules_of_a_writer_cannot_name_a_hidden_target(owner: Caller, shop: 
     assert "secret_tax is hidden" in response.text
 
 
+@pytest.mark.slow
 def test_the_names_of_a_scope_confirm_no_guess_of_its_rules(server: ServerThread, owner: Caller) -> None:  # P32
     guessed = bind_scope(Contract.parse(SITE), GrantedRole("guest"), "gus")
     names = []
@@ -158,6 +159,7 @@ def test_a_node_that_catches_up_checks_the_role_again(
         assert inspector.status("GET", f"{path}/{route}") == 403
 
 
+@pytest.mark.slow
 def test_a_deeply_nested_selection_does_not_stop_the_project(server: ServerThread, owner: Caller) -> None:  # P27
     """How deep JSON can be depends on the stack of the thread that reads it."""
     name = server.new_name()

@@ -137,6 +137,7 @@ def test_a_list_shows_less_to_a_role_that_hides_something(server: ServerThread, 
     assert as_inspector["meta"] and as_inspector["size"] and as_inspector["by"] == "ada"
 
 
+@pytest.mark.slow
 def test_a_list_knows_the_roles_of_closed_projects(tmp_path: Path) -> None:  # P28, P31
     with ServerThread(tmp_path / "data", authenticate=login) as server:
         create_site(Caller(server, OWNER))
@@ -174,6 +175,7 @@ def test_an_owner_who_becomes_a_guest_loses_their_wider_links(server: ServerThre
     assert [link["role"] for link in owner.do("GET", f"{site}/links")["links"]] == ["guest"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("user", ["gus", "con", "con:acme:member", None])
 def test_no_route_sends_what_a_role_hides(
     server: ServerThread, owner: Caller, site: str, user: str | None

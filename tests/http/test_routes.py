@@ -346,6 +346,7 @@ def test_static_files_outside_the_folder_are_not_served(server: ServerThread, pa
     assert error(server.http.get(f"/console/{path}")) == (404, "not_found")
 
 
+@pytest.mark.slow
 def test_many_clients_use_one_project_concurrently(server: ServerThread, project: str) -> None:  # W1
     def writer(number: int) -> None:
         body = {"changes": [["i", "note", [f"n{number}"], {"text": "x"}]]}

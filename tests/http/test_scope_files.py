@@ -229,6 +229,7 @@ def test_contract_changes_name_only_what_is_visible(server: ServerThread) -> Non
     assert MARKER.encode() not in file.content
 
 
+@pytest.mark.slow
 def test_the_file_of_a_role_is_published_from_a_server_and_from_its_data(tmp_path: Path) -> None:  # I9, P32, P33
     role = ("--role", "contractor", "--set", "layers=walls", "--set", "roots=[]")
     with ServerThread(tmp_path / "data", authenticate=login) as server:

@@ -62,6 +62,7 @@ def next_commit(socket: LiveSocket) -> dict[str, Any]:
     return dict(commits[0])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(30 if os.environ.get("SHARELITE_LONG") else 1))
 def test_file_and_feed_give_the_rows_of_the_scope(server: ServerThread, seed: int) -> None:  # P34
     check_convergence([server], seed, steps=60)
@@ -218,6 +219,7 @@ def test_scoped_clients_reconnect_if_new_rights_take_too_long(
         assert until(whole, "commits")[-1]["commits"][0]["v"] == version
 
 
+@pytest.mark.slow
 def test_large_scopes_of_sessions_count_as_memory(tmp_path: Path) -> None:  # W11
     large = {"role": {"layer": {"read": [{"id": "$ids"}] * 16}}, "parameters": {"ids": ["x"] * 1000}}
     with ServerThread(tmp_path, authenticate=login, limits=Limits(transit_memory=20 * MIB)) as server:

@@ -30,6 +30,8 @@ from tests.support.import_export import export_bytes
 from tests.support.in_process_cluster import in_process_cluster
 from tests.support.server_thread import TIMEOUT, ServerThread
 
+pytestmark = [pytest.mark.slow, pytest.mark.portable]
+
 UPDATES = "note.body._updates"
 
 

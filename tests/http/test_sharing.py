@@ -83,6 +83,7 @@ def test_a_new_role_reaches_an_open_socket_and_ends_a_write(
         assert "your access to the project has changed" in read.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["member", "link"])
 def test_a_signed_url_ends_with_its_grant(server: ServerThread, ada: Caller, project: str, kind: str) -> None:  # P21
     token, path = share(ada, project, kind)
@@ -119,6 +120,7 @@ def test_the_secret_of_a_link_is_shown_once_and_never_stored(tmp_path: Path) -> 
     assert path.rpartition("/")[2].encode() in stored and secret.encode() not in stored
 
 
+@pytest.mark.slow
 def test_a_link_expires(server: ServerThread, ada: Caller, project: str) -> None:  # P22
     assert ada.status("POST", f"projects/{project}/links", {"role": "reader", "expires": int(time.time())}) == 400
     link = ada.do("POST", f"projects/{project}/links", {"role": "reader", "expires": int(time.time() * 1000) + 3000})
@@ -194,6 +196,7 @@ def test_members_and_links_are_limited(ada: Caller, project: str) -> None:
     assert error(members[-1]) == error(links[-1]) == (409, "conflict")
 
 
+@pytest.mark.slow
 def test_members_and_links_survive_a_restart(tmp_path: Path) -> None:  # L1
     with ServerThread(tmp_path / "data", authenticate=login) as server:
         ada = Caller(server, "ada:acme:member")

@@ -179,6 +179,7 @@ def test_snapshots_can_be_read_from_any_origin(server: ServerThread, project: st
     assert "access-control-allow-origin" not in closed.headers
 
 
+@pytest.mark.slow
 def test_a_signature_opens_one_snapshot_only(server: ServerThread, project: str) -> None:  # I7
     first = snapshot(server, project)["url"]
     write(server, project, 1, "later")
@@ -236,6 +237,7 @@ def test_the_signature_of_an_asset_lasts_a_day_and_opens_no_snapshot() -> None: 
             check("p", "f", text, now)
 
 
+@pytest.mark.slow
 def test_every_signed_url_expires_soon_after_its_token(server: ServerThread, project: str) -> None:  # I8
     retired = retire_snapshot(server, project)
     newest = snapshot(server, project)
@@ -269,6 +271,7 @@ def test_an_unknown_snapshot_is_404(server: ServerThread, project: str) -> None:
     assert code(server.http.get(f"/v1/snapshots/{'0' * 32}/2-{'0' * 64}.db")) == (404, "not_found")
 
 
+@pytest.mark.slow
 def test_a_retired_snapshot_returns_the_url_of_the_newest(server: ServerThread, project: str) -> None:  # I6
     old = []
     for turn in range(5):
@@ -329,6 +332,7 @@ def test_a_damaged_older_snapshot_is_gone_and_names_its_successor(server: Server
     assert anonymous(server, server.http.get(url.partition("?")[0]).json()["snapshot"]["url"]).status_code == 200
 
 
+@pytest.mark.slow
 def test_failing_reads_do_not_postpone_the_repair_of_a_chunk(tmp_path: Path) -> None:  # I2
     policy = SnapshotPolicy(quiet_seconds=0.5, min_interval_seconds=0.0, max_lag_seconds=1e6)
     with ServerThread(tmp_path / "data", snapshots=policy) as serving:
@@ -340,6 +344,7 @@ def test_failing_reads_do_not_postpone_the_repair_of_a_chunk(tmp_path: Path) -> 
         assert anonymous(serving, snapshot(serving, created)["url"]).status_code == 200
 
 
+@pytest.mark.slow
 def test_an_edited_project_is_snapshotted_automatically(tmp_path: Path) -> None:  # I3
     with ServerThread(
         tmp_path / "data", snapshots=SnapshotPolicy(quiet_seconds=0.0, min_interval_seconds=0.0)

@@ -190,6 +190,7 @@ def test_statements_of_one_read_see_one_state(sql: Sql) -> None:  # Q5
         writer.join()
 
 
+@pytest.mark.slow
 def test_a_read_waits_for_its_requested_version(sql: Sql) -> None:  # K6
     sql.run("INSERT INTO note(id) VALUES ('gone')")
     sql.run("DELETE FROM note")
@@ -232,6 +233,7 @@ def test_a_read_at_a_future_version_waits_for_it(sql: Sql, monkeypatch: pytest.M
     assert (status, code) == (503, "unavailable") and f"at version {version + 1}" in message
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("of_snapshot", [True, False])
 def test_a_slow_reader_delays_neither_snapshots_nor_writes(sql: Sql, of_snapshot: bool) -> None:
     sql.run("INSERT INTO note(id, text) " + COUNT + "SELECT 'n' || n, 'before' FROM c LIMIT 5000")
@@ -248,6 +250,7 @@ def test_a_slow_reader_delays_neither_snapshots_nor_writes(sql: Sql, of_snapshot
     assert {row[1] for row in rows} == {"before"}
 
 
+@pytest.mark.slow
 def test_a_damaged_snapshot_is_reported_and_rebuilt(tmp_path: Path) -> None:
     with ServerThread(tmp_path / "data") as server:
         sql = Sql(server)
@@ -261,12 +264,14 @@ def test_a_damaged_snapshot_is_reported_and_rebuilt(tmp_path: Path) -> None:
         assert sql.post("SELECT count(*) FROM note", at=again).json()["results"][0]["rows"] == [[10_000]]
 
 
+@pytest.mark.slow
 def test_rows_can_be_streamed_as_ndjson(sql: Sql) -> None:
     head, *rows, tail = sql.lines(COUNT + "SELECT n, hex(zeroblob(400)) AS h FROM c LIMIT 30000")
     assert head == {"statement": 0, "version": sql.version(), "columns": ["n", "h"], "types": [None, None]}
     assert [row[0] for row in rows] == list(range(1, 30001)) and tail["rows"] == 30000
 
 
+@pytest.mark.slow
 def test_rows_that_exceed_the_limit_of_a_message_together_are_streamed(sql: Sql) -> None:
     _, *rows, tail = sql.lines(COUNT + f"SELECT hex(zeroblob({MAX_MESSAGE_BYTES // 12})) FROM c LIMIT 8")
     assert [len(row[0]) for row in rows] == [MAX_MESSAGE_BYTES // 12 * 2] * 8 and tail["rows"] == 8
@@ -279,6 +284,7 @@ def test_an_error_during_streaming_is_the_last_line(sql: Sql) -> None:
     assert error(answer) == (400, "bad_request")
 
 
+@pytest.mark.slow
 def test_readers_read_and_editors_write(tmp_path: Path) -> None:  # P3
     async def by_name(token: str | None, connection: HTTPConnection) -> Identity | None:
         return Identity(str(token), {"default": "reader" if token == "rita" else "owner"})
@@ -314,6 +320,7 @@ def test_a_forbidden_statement_names_the_reason(sql: Sql, text: str) -> None:  #
 LONG = "hex(zeroblob(20000000))"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "call",
     [f"trim({LONG}, replace(hex(zeroblob(2000)), '0', 'a') || '0')", f"instr({LONG}, substr({LONG}, 9000000) || '1')",
@@ -410,6 +417,7 @@ def test_concurrent_heavy_statements_share_a_memory_budget() -> None:  # Q7
             assert first.exceeded and "256 MiB" in first.exceeded and third.exceeded is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "text",
     ["INSERT INTO note(id, any) " + COUNT + "SELECT 'x' || n, n FROM c WHERE n < 0",
@@ -423,6 +431,7 @@ def test_an_endless_write_is_interrupted(sql: Sql, text: str, monkeypatch: pytes
     assert sql.run("INSERT INTO note(id) VALUES ('b')")[0]["affected"] == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("text", [COUNT + "SELECT max(n) FROM c", COUNT + "SELECT count(*) FROM c a, c b"])
 def test_an_endless_read_is_interrupted(impatient_server: ServerThread, text: str) -> None:  # Q7
     status, code, message = Sql(impatient_server).rejected(text)

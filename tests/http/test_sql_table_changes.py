@@ -41,6 +41,7 @@ def contract_after(*statements: str, contract: Contract | None = None) -> Contra
     return found
 
 
+@pytest.mark.slow
 def test_create_table_works_in_a_project_without_a_contract(server: ServerThread) -> None:  # Q13
     created = server.http.post("/v1/projects", json={"name": "by sql"}).json()
     sql = Sql.__new__(Sql)
@@ -211,6 +212,7 @@ def test_added_columns_can_have_every_type_that_new_tables_can_have(sql: Sql) ->
     assert sql.rejected("ALTER TABLE s ADD COLUMN c VARCHAR(10)")[:2] == (422, "failed")
 
 
+@pytest.mark.slow
 def test_autoincrement_keys_are_never_reused(tmp_path: Path) -> None:  # Q13
     insert = {"sql": "INSERT INTO c(a) VALUES (?) RETURNING id", "many": [["x"], ["y"]]}
     with ServerThread(tmp_path / "data") as server:
@@ -337,6 +339,7 @@ def test_a_trigger_has_the_same_rights_as_sql(sql: Sql, body: str) -> None:  # Q
     assert sql.run("INSERT INTO item(name) VALUES ('a')")
 
 
+@pytest.mark.slow
 def test_an_endless_trigger_is_interrupted(sql: Sql, monkeypatch: pytest.MonkeyPatch) -> None:  # Q15
     monkeypatch.setattr("sharelite.sql.sql_guard.WRITE_SECONDS", 0.5)
     sql.run(*AUDIT[:2])
@@ -356,6 +359,7 @@ def test_a_trigger_can_reject_with_its_own_message(sql: Sql) -> None:  # Q15
     assert (status, code) == (422, "invalid") and "items stay" in message
 
 
+@pytest.mark.slow
 def test_a_restart_keeps_tables_and_triggers(tmp_path: Path) -> None:  # Q15
     with ServerThread(tmp_path / "data") as server:
         sql = Sql(server, empty_contract())

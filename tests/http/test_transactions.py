@@ -64,6 +64,7 @@ def fails(sql_socket: SqlSocket, sql: str, *params: Any) -> Rejection:
     return rejected(sql_socket, "sql", statements=[{"sql": sql, "params": params}])
 
 
+@pytest.mark.slow
 def test_a_transaction_is_one_commit(server: ServerThread, project: str) -> None:  # Q9
     with sql_socket(server, project) as ann, sql_socket(server, project) as bob, server.open(project) as ws:
         ann.begin()
@@ -267,6 +268,7 @@ def test_a_commit_without_changes_consumes_its_id(server: ServerThread, project:
         assert ann.commit(id=[CLIENT, 2])["changed"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server", [Limits(write_idle_seconds=0.2, write_transaction_seconds=5.0)], indirect=True)
 def test_an_idle_transaction_is_rolled_back(server: ServerThread, project: str) -> None:  # Q12
     with sql_socket(server, project) as ann, server.open(project) as ws:
@@ -280,6 +282,7 @@ def test_an_idle_transaction_is_rolled_back(server: ServerThread, project: str) 
         assert ids(ann) == ["b"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server", [Limits(write_idle_seconds=0.3, write_transaction_seconds=0.5)], indirect=True)
 def test_a_transaction_above_its_time_limit_is_rolled_back(server: ServerThread, project: str) -> None:  # Q12
     with sql_socket(server, project) as ann:
@@ -291,6 +294,7 @@ def test_a_transaction_above_its_time_limit_is_rolled_back(server: ServerThread,
         assert failed.value.code == "lease_expired" and "0.5 s" in failed.value.message
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server", [Limits(write_idle_seconds=0.2, write_transaction_seconds=30.0)], indirect=True)
 def test_a_late_commit_reports_the_expired_lease(server: ServerThread, project: str) -> None:  # Q12
     with sql_socket(server, project) as ann, sql_socket(server, project) as bob:
@@ -302,6 +306,7 @@ def test_a_late_commit_reports_the_expired_lease(server: ServerThread, project: 
         assert "it was idle for 0.2 s" in late[0].message
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server", [Limits(write_idle_seconds=0.3, write_transaction_seconds=0.5)], indirect=True)
 def test_a_long_statement_ends_with_the_lease(server: ServerThread, project: str) -> None:  # Q12
     with sql_socket(server, project) as ann:
@@ -311,6 +316,7 @@ def test_a_long_statement_ends_with_the_lease(server: ServerThread, project: str
         ann.run(INSERT, "a")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server", [Limits(read_idle_seconds=0.2, read_transaction_seconds=5.0)], indirect=True)
 def test_a_long_read_transaction_expires(server: ServerThread, project: str) -> None:  # Q12
     with sql_socket(server, project) as ann:
@@ -329,6 +335,7 @@ def test_each_statement_renews_the_lease() -> None:  # Q12
     assert "2 s" in str(lease.expired(103.5, busy=False)) and "10 s" in str(lease.expired(110.0, busy=True))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server", [LONG_LEASES], indirect=True)
 def test_a_connection_that_ends_rolls_back_at_once(server: ServerThread, project: str) -> None:  # Q12
     with sql_socket(server, project) as bob:
@@ -339,6 +346,7 @@ def test_a_connection_that_ends_rolls_back_at_once(server: ServerThread, project
         assert ids(bob) == ["b"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "message", [{"type": "begin", "mode": "immediate"}, {"type": "commit", "id": [CLIENT, 1], "transaction": "lost"}]
 )
@@ -354,6 +362,7 @@ def test_a_connection_that_ends_in_a_request_does_not_stop_the_project(
         assert pushed.status_code == 200, pushed.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server", [LONG_LEASES], indirect=True)
 def test_a_connection_that_ends_in_a_statement_ends_the_statement(server: ServerThread, project: str) -> None:  # Q12
     with sql_socket(server, project) as bob:
@@ -473,6 +482,7 @@ def test_a_project_that_is_deleted_ends_its_transactions(server: ServerThread) -
         assert ann.receive()["type"] == "goodbye"
 
 
+@pytest.mark.slow
 def test_a_server_shutdown_ends_its_transactions(tmp_path: Path) -> None:  # Q12
     with ServerThread(tmp_path / "data") as server:
         project = create_project(server)
@@ -510,6 +520,7 @@ def test_the_size_of_prepared_statements_is_limited(server: ServerThread, projec
         ann.request("prepare", sql="SELECT 5 --" + "x" * 1_000_000)
 
 
+@pytest.mark.slow
 def test_many_rows_are_sent_in_parts_before_the_response(server: ServerThread, project: str) -> None:
     numbers = COUNT.format(200_000) + "SELECT n, n * 0.5 FROM c"
     with sql_socket(server, project) as ann:

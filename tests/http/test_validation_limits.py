@@ -13,6 +13,8 @@ from sharelite.schema.validation.json_schema import SchemaValidator
 from tests.support.http_project import HttpProject, error
 from tests.support.server_thread import ServerThread
 
+pytestmark = pytest.mark.slow
+
 #: A list of numbers, each of which is compared with 300 others.
 ELABORATE = {"type": "array", "items": {"allOf": [{"not": {"const": number}} for number in range(1, 301)]}}
 ZEROS = [0] * 4000

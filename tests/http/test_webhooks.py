@@ -138,6 +138,7 @@ def test_a_hanging_receiver_delays_no_other(
         server.http.delete(hanging.webhook).raise_for_status()
 
 
+@pytest.mark.slow
 def test_hanging_receivers_get_only_the_share_of_their_workspace(
     tmp_path: Path, receiver: WebhookReceiver, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # F7
@@ -159,6 +160,7 @@ def test_hanging_receivers_get_only_the_share_of_their_workspace(
         assert len(first.attempts + second.attempts) == 1
 
 
+@pytest.mark.slow
 def test_a_full_queue_drops_its_oldest_events(tmp_path: Path, receiver: WebhookReceiver) -> None:  # F6
     with ServerThread(tmp_path, webhooks=QUICK, limits=Limits(webhook_events=2)) as server:
         receiver.default = 500
@@ -175,6 +177,7 @@ def test_a_full_queue_drops_its_oldest_events(tmp_path: Path, receiver: WebhookR
         assert [each.get("user") for each in receiver.accepted(project)][-2:] == ["c", "d"]
 
 
+@pytest.mark.slow
 def test_a_restart_misses_nothing_and_opens_only_changed_projects(
     tmp_path: Path, receiver: WebhookReceiver
 ) -> None:  # F5
@@ -197,6 +200,7 @@ def test_a_restart_misses_nothing_and_opens_only_changed_projects(
         assert [each.id for each in server.app.state.backend.catalog.open_projects()] == [project]
 
 
+@pytest.mark.slow
 def test_changes_are_reported_even_if_their_history_was_dropped(
     tmp_path: Path, receiver: WebhookReceiver
 ) -> None:  # F5
@@ -212,6 +216,7 @@ def test_changes_are_reported_even_if_their_history_was_dropped(
         receiver.wait_for(project, "project.changed", to=edit(server, project), complete=True)
 
 
+@pytest.mark.slow
 def test_events_continue_after_the_history_of_the_catalog_was_dropped(
     tmp_path: Path, receiver: WebhookReceiver
 ) -> None:
@@ -225,6 +230,7 @@ def test_events_continue_after_the_history_of_the_catalog_was_dropped(
         receiver.wait_for(create(server), "project.created")
 
 
+@pytest.mark.slow
 def test_a_restore_in_place_is_reported_as_a_change(tmp_path: Path, receiver: WebhookReceiver) -> None:
     with ServerThread(tmp_path / "data", webhooks=QUICK, backup=str(tmp_path / "backup")) as server:
         project = create(server)
@@ -286,6 +292,7 @@ def test_a_name_of_a_private_address_gets_no_request_by_default(
     assert not result["ok"] and "--webhook-network" in result["problem"] and not receiver.attempts
 
 
+@pytest.mark.slow
 def test_the_commands_add_test_list_and_remove(server: ServerThread, receiver: WebhookReceiver, workspace: str) -> None:
     options = ("--url", server.url, "--workspace", workspace)
     _, id, _, receiver.secret = output_of(

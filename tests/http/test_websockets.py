@@ -127,6 +127,7 @@ def test_a_push_with_a_lone_surrogate_is_rejected_and_the_next_one_accepted(
     assert commits["commits"][0]["id"][1] == 2
 
 
+@pytest.mark.slow
 def test_server_stops_reading_from_a_client_that_does_not_read_responses(
     server: ServerThread, project: str
 ) -> None:  # W9
@@ -202,12 +203,14 @@ def test_a_large_commit_is_sent_in_parts(server: ServerThread, project: str) -> 
         assert versions(ws, 3) == [3]
 
 
+@pytest.mark.slow
 def test_a_client_behind_the_in_memory_tail_is_served_from_the_log(server: ServerThread, project: str) -> None:  # F1
     last = [store(server, project, str(number % 10) * 300_000) for number in range(20)][-1]
     with server.open(project, cursor=1) as ws:
         assert versions(ws, last) == list(range(2, last + 1))
 
 
+@pytest.mark.slow
 def test_sockets_of_one_user_are_limited(tmp_path: Path) -> None:  # W9
     with ServerThread(tmp_path / "data", limits=Limits(sockets_per_user=2)) as server:
         project = server.project()
@@ -218,6 +221,7 @@ def test_sockets_of_one_user_are_limited(tmp_path: Path) -> None:  # W9
             assert again.welcome["type"] == "welcome"
 
 
+@pytest.mark.slow
 def test_a_client_that_never_reads_is_disconnected_without_delaying_others(tmp_path: Path) -> None:  # W10
     with ServerThread(tmp_path / "data", limits=Limits(slow_seconds=1.0)) as server, closing(raw(server)) as non_reader:
         project = server.project()
@@ -233,6 +237,7 @@ def test_a_client_that_never_reads_is_disconnected_without_delaying_others(tmp_p
             assert ws.receive()["type"] == "pong"
 
 
+@pytest.mark.slow
 def test_a_client_whose_socket_was_full_gets_all_commits_in_order(server: ServerThread, project: str) -> None:  # F1
     with closing(raw(server)) as wire:
         wire.sendall(upgrade(server.port, project) + hello(secrets.token_hex(16)))
@@ -259,6 +264,7 @@ def test_clients_get_commits_from_an_asgi_server_without_our_extension(
         assert [versions(ws, 21) for ws in sockets] == [list(range(2, 22))] * 20
 
 
+@pytest.mark.slow
 def test_a_client_without_hello_is_disconnected(tmp_path: Path) -> None:  # W5
     with ServerThread(tmp_path / "data", limits=Limits(hello_seconds=0.2)) as server, closing(raw(server)) as wire:
         wire.sendall(upgrade(server.port, server.project()))
@@ -322,6 +328,7 @@ def test_a_request_without_complete_headers_times_out(
         assert (read_all(silent), read_all(slow)) == (b"", b"")
 
 
+@pytest.mark.slow
 def test_unread_response_is_discarded_after_the_time_limit(  # W10
     server: ServerThread, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -340,6 +347,7 @@ def test_unread_response_is_discarded_after_the_time_limit(  # W10
         assert first_bytes + len(read_all(unread)) < 14_000_000
 
 
+@pytest.mark.slow
 def test_a_request_body_that_arrives_too_slowly_times_out(tmp_path: Path) -> None:  # W10
     with ServerThread(tmp_path / "data", limits=Limits(body_seconds=0.3)) as server, closing(raw(server)) as wire:
         head = b"POST /v1/projects HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n"
@@ -363,6 +371,7 @@ def test_closed_sockets_leave_the_metrics_and_the_user_list(server: ServerThread
     assert server.http.get(f"/v1/projects/{project}").json()["users"] == []
 
 
+@pytest.mark.slow
 def test_a_project_closes_when_its_last_client_has_left(tmp_path: Path) -> None:  # L15
     with ServerThread(tmp_path / "data", limits=Limits(idle_seconds=0.05)) as server:
         project = server.project()
@@ -394,6 +403,7 @@ def test_projects_above_the_limit_are_unavailable_while_all_open_ones_are_in_use
             assert ws.welcome["type"] == "welcome"
 
 
+@pytest.mark.slow
 def test_a_handshake_begun_before_a_project_stopped_does_not_affect_new_clients(tmp_path: Path) -> None:
     with ServerThread(tmp_path / "data") as server:
         project = server.project()

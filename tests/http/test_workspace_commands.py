@@ -24,6 +24,8 @@ from tests.support.command_line import error_of, output_of
 from tests.support.foreign_databases import create_database
 from tests.support.server_thread import NOTES, TIMEOUT, ServerThread
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def keys(tmp_path_factory: pytest.TempPathFactory) -> Path:

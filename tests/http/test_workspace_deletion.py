@@ -15,6 +15,8 @@ from tests.support.in_process_cluster import in_process_cluster
 from tests.support.server_thread import NOTES, ServerThread
 from tests.support.waiting import wait_for
 
+pytestmark = pytest.mark.slow
+
 ACME = "/v1/workspaces/acme"
 
 

@@ -94,6 +94,7 @@ def test_pages_have_every_project_once_and_in_order(
     assert (found, page["next"]) == (expected[::-1] if sort[0] == "-" else expected, None)
 
 
+@pytest.mark.slow
 def test_the_cost_of_lists_does_not_grow_with_the_projects_of_others(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # P18
@@ -185,6 +186,7 @@ def test_a_denial_says_which_token_is_needed(server: ServerThread, ada: Caller, 
     assert "only the operator" in ada.send("PATCH", f"workspaces/{acme}", {"quotas": {"projects": 9}}).text
 
 
+@pytest.mark.slow
 def test_a_copy_of_a_template_is_private_and_cannot_be_merged(
     server: ServerThread, ada: Caller, acme: str
 ) -> None:  # P19
@@ -208,6 +210,7 @@ def test_every_user_can_get_a_personal_workspace(tmp_path: Path) -> None:  # P16
         assert Caller(server, None).do("GET", "me")["personal_workspace"] is None
 
 
+@pytest.mark.slow
 def test_a_tenant_receives_no_byte_of_another_workspace(server: ServerThread, ada: Caller, acme: str) -> None:  # P4
     marker = f"marker{server.new_name()}"
     owner = Caller(server, f"{marker}:{acme}:owner")

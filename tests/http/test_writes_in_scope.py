@@ -87,6 +87,7 @@ def test_the_vectors_have_the_rights_that_the_server_sends() -> None:
         assert json.loads(msgspec.json.encode(ClientRights.of(grant["user"], role.name, scope))) == grant["rights"]
 
 
+@pytest.mark.slow
 def test_changes_by_stored_triggers_are_checked_by_their_effect(server: ServerThread) -> None:  # P7
     """A trigger writes the row that is being written. SQLite reports this as a deletion and an insertion."""
     created = server.http.post("/v1/projects", json={"name": server.new_name()}).json()["id"]

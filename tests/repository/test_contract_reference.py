@@ -50,6 +50,7 @@ def test_each_type_has_the_column_that_the_page_names() -> None:  # C3
     assert {"sign", "route.stops", "settings"} <= tables.keys()
 
 
+@pytest.mark.slow
 def test_the_commands_print_what_the_page_shows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:  # C4
     shown, printed = run_page("docs/contract.md", "map.schema.json", tmp_path, monkeypatch)
     assert printed == shown

@@ -37,6 +37,7 @@ def is_broken(link: str, page: Path) -> bool:
     return bool(url.fragment) and unquote(url.fragment) not in anchors(target)
 
 
+@pytest.mark.slow
 def test_every_link_leads_to_a_page_and_a_heading() -> None:
     attribute = re.compile(r'<\w+ [^<>]*?(?:href|src)="([^"]+)"')
     links = {(page, link) for page in SITE.rglob("*.html") for link in attribute.findall(page.read_text("utf-8"))}
@@ -49,6 +50,7 @@ def test_a_link_to_a_missing_file_stops_the_build() -> None:
         target_of("missing.md#top", "docs/react.md")
 
 
+@pytest.mark.slow
 def test_each_file_has_a_page_of_its_own() -> None:
     names = [page_name(path) for path in published_files() if not path.endswith((".zh.md", *IMAGES))]
     assert len(names) == len(set(names))

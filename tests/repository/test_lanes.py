@@ -15,7 +15,7 @@ pytestmark = pytest.mark.quick
 
 
 def resources(request: pytest.FixtureRequest) -> set[str]:
-    return {mark.name for mark in request.node.iter_markers()} - {"quick", "parametrize"}
+    return {mark.name for mark in request.node.iter_markers()} - {"quick", "slow", "parametrize"}
 
 
 @pytest.fixture

@@ -129,6 +129,7 @@ def test_the_commands_of_the_readme_work(server: RunningServer) -> None:
     }
 
 
+@pytest.mark.slow
 def test_the_sample_for_assets_adds_a_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     house = AssetFiles({"house.gltf": b"{}", "wall.png": b"wall"})
     write_files(tmp_path / "house", house.files)

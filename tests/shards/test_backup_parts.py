@@ -80,6 +80,7 @@ def test_history_that_was_dropped_after_a_move_does_not_return(tmp_path: Path) -
     assert ProjectCopies(backup_with(tmp_path, source, target), INDEX.id).index == target
 
 
+@pytest.mark.slow
 def test_shard_0_cleans_up_only_its_own_part_and_those_of_removed_shards(tmp_path: Path) -> None:  # K32
     backup = backup_with(tmp_path, *[replace(INDEX, moved=1)] * 3)
     policy = BackupPolicy(days=-1, grace_seconds=-60, sweep_seconds=-60)

@@ -161,6 +161,7 @@ def test_a_router_needs_a_plain_address(deployment: Deployment) -> None:
     assert "--router 10.0.0.9: expected http://host:port" in error
 
 
+@pytest.mark.slow
 def test_shards_without_keys_are_not_opened_to_the_network_by_nginx(deployment: Deployment, tmp_path: Path) -> None:
     """A stranger could send `Host: localhost`, and would be the operator."""
     command = ["nginx", "--router=http://router", "--listen=localhost:80"]

@@ -44,6 +44,7 @@ def test_a_rebalance_makes_the_fewest_moves_to_an_even_spread(owner: dict[str, i
     assert len(plan) == len(SLOTS) - max(staying)
 
 
+@pytest.mark.slow
 @given(OWNERS, KEPT, st.booleans(), st.randoms(use_true_random=True))
 def test_an_interrupted_plan_needs_no_extra_moves(
     owner: dict[str, int], kept: set[int], even: bool, random: Random

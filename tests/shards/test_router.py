@@ -110,6 +110,7 @@ def test_a_shard_sees_the_client_behind_trusted_proxies(router: RouterThread) ->
     assert router.http.get("/v1/me", headers=headers).json()["user"] == "https-203.0.113.7"
 
 
+@pytest.mark.slow
 def test_a_client_cannot_forge_its_address(shards: InProcessShards) -> None:  # K23
     stolen = sign_client(SHARDS_KEY, 0, "http", "6.6.6.6").decode()
     headers = {"x-forwarded-for": "6.6.6.6", "x-forwarded-proto": "https", "sharelite-client": stolen}
@@ -127,6 +128,7 @@ def test_a_shard_checks_the_host_name_that_the_client_used(router: RouterThread)
     assert router.http.get("/v1/me", headers={"host": "evil.example"}).json()["error"]["code"] == "misdirected"
 
 
+@pytest.mark.slow
 def test_a_dead_shard_fails_only_its_own_workspaces(shards: InProcessShards, projects: list[str]) -> None:  # K24
     with router_thread(shards.table) as router, router.open(projects[0]) as ws:
         shards.stop(1)
@@ -144,6 +146,7 @@ def test_a_dead_shard_fails_only_its_own_workspaces(shards: InProcessShards, pro
         wait_for(lambda: router.http.get(f"/v1/projects/{projects[1]}").status_code == 200)
 
 
+@pytest.mark.slow
 def test_swapped_numbers_give_an_error(shards: InProcessShards, projects: list[str], tmp_path: Path) -> None:  # K24
     with router_thread(write_table(tmp_path, {0: [shards[1].url], 1: [shards[0].url]})) as router:
         assert "it is shard 1, not 0" in unavailable(router.http.get(f"/v1/projects/{projects[0]}"))
@@ -151,11 +154,13 @@ def test_swapped_numbers_give_an_error(shards: InProcessShards, projects: list[s
         assert router.http.get("/healthz").status_code == 200
 
 
+@pytest.mark.slow
 def test_a_wrong_key_gives_an_error(shards: InProcessShards, projects: list[str], tmp_path: Path) -> None:  # K24
     with router_thread(write_table(tmp_path, {0: [shards[0].url], 1: [shards[1].url]}, bytes(32))) as router:
         assert "another key" in unavailable(router.http.get(f"/v1/projects/{projects[0]}"))
 
 
+@pytest.mark.slow
 def test_a_shard_is_unavailable_until_it_is_listed(
     shards: InProcessShards, projects: list[str], tmp_path: Path
 ) -> None:  # K24
@@ -166,6 +171,7 @@ def test_a_shard_is_unavailable_until_it_is_listed(
         wait_for(lambda: router.http.get(f"/v1/projects/{projects[1]}").status_code == 200)
 
 
+@pytest.mark.slow
 def test_a_server_that_is_no_shard_hides_no_project(
     shards: InProcessShards, projects: list[str], tmp_path: Path
 ) -> None:  # K24
@@ -174,6 +180,7 @@ def test_a_server_that_is_no_shard_hides_no_project(
             assert "it is not a shard" in unavailable(router.http.get(f"/v1/projects/{projects[1]}"))
 
 
+@pytest.mark.slow
 def test_a_slot_with_two_claims_is_served_by_neither(shards: InProcessShards) -> None:  # K24
     slots = shards.services(0).catalog.slots
     shards.run(0, slots.put([SlotRecord("ff", "owned", 1)], "test"))

@@ -28,6 +28,8 @@ from tests.support.scripted_shard import Handler, ScriptedShard, project_in, scr
 from tests.support.server_thread import TIMEOUT
 from tests.support.waiting import wait_for
 
+pytestmark = pytest.mark.slow
+
 PATH = project_in("00")
 OTHER = project_in("80")
 #: Only requests make the router ask, and they wait for a move for as long as it takes.

@@ -207,6 +207,7 @@ def test_a_read_is_sent_again_after_its_connection_broke(router: RouterThread, s
     assert router.http.get(PATH).status_code == 200
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("head", [b"HTTP/1.1 200 OK\r\ncontent-length: 999999999999\r\n\r\n", SWITCHING])
 def test_a_client_that_does_not_read_holds_the_shard_back(
     router: RouterThread, shard: ScriptedShard, head: bytes
@@ -224,6 +225,7 @@ def test_a_client_that_does_not_read_holds_the_shard_back(
         assert len(read_all(client).partition(b"\r\n\r\n")[2]) == sent[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("head", [POST + b"content-length: 999999999999\r\n\r\n", HANDSHAKE])
 def test_a_shard_that_does_not_read_holds_the_client_back(
     router: RouterThread, shard: ScriptedShard, head: bytes
@@ -242,6 +244,7 @@ def test_a_shard_that_does_not_read_holds_the_client_back(
         assert sent[0] < FLOOD_MIB * MIB and read_all(client).endswith(b"all")
 
 
+@pytest.mark.slow
 def test_a_client_that_never_reads_is_closed(
     router: RouterThread, shard: ScriptedShard, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -260,6 +263,7 @@ def test_a_client_that_never_reads_is_closed(
         assert closed.wait(TIMEOUT)
 
 
+@pytest.mark.slow
 def test_a_slow_head_is_closed(router: RouterThread, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(client_connection, "HEAD_SECONDS", 0.2)
     with suppress(ConnectionError):  # if even this arrives too late

@@ -25,6 +25,8 @@ from tests.support.server_process import ROOT, TIMEOUT, RunningServer
 from tests.support.server_thread import NOTES, ServerThread
 from tests.support.waiting import wait_for
 
+pytestmark = pytest.mark.portable
+
 #: One on each of two shards.
 WORKSPACES = [
     next(name for name in map("team-{}".format, count()) if int(slot_of_workspace(name), 16) // 128 == shard)

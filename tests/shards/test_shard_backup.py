@@ -28,6 +28,8 @@ from tests.support.project_assets import LAYERS, AssetFiles, ProjectAssets
 from tests.support.server_thread import ServerThread
 from tests.support.waiting import wait_for
 
+pytestmark = pytest.mark.slow
+
 FAST_BACKUP = BackupPolicy(quiet_seconds=0.02, max_lag_seconds=0.5)
 #: As if the retention period were over.
 EXPIRED = BackupPolicy(days=-1, grace_seconds=-60)

@@ -24,6 +24,8 @@ from tests.support.in_process_shards import InProcessShards, in_process_shards
 from tests.support.server_thread import TIMEOUT
 from tests.support.waiting import wait_for
 
+pytestmark = pytest.mark.slow
+
 
 def url(shards: InProcessShards, number: int = 0) -> str:
     return f"http://127.0.0.1:{shards.ports[number]}"

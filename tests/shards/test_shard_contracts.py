@@ -16,6 +16,8 @@ from tests.support.in_process_shards import InProcessShards, in_process_shards
 from tests.support.server_thread import TEXT
 from tests.support.waiting import wait_for
 
+pytestmark = pytest.mark.slow
+
 
 def notes(*properties: str) -> dict[str, Any]:
     row = {"type": "object", "required": ["id"], "properties": dict.fromkeys(("id", *properties), TEXT)}

@@ -44,6 +44,7 @@ def test_a_shard_creates_no_project_in_a_workspace_of_another_shard(shards: InPr
     assert shards[0].http.post(f"/v1/workspaces/{shards.workspace(1)}/projects", json={}).status_code == 421
 
 
+@pytest.mark.slow
 def test_a_client_that_fills_a_shard_through_a_router_keeps_nobody_out(tmp_path: Path) -> None:  # W10
     with in_process_shards(tmp_path, 1, limits=Limits(connections=8)) as shards, ExitStack() as sockets:
         url = shards[0].address(shards.project(shards.workspace(0)))

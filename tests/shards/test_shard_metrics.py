@@ -52,6 +52,7 @@ def test_a_shard_reports_its_slots_and_misdirected_requests(shards: InProcessSha
     assert [found[f"sharelite_shard_{name}"][0] for name in names] == [1, owned, 0, 1]
 
 
+@pytest.mark.slow
 def test_the_target_counts_the_slots_and_bytes_of_a_move(shards: InProcessShards) -> None:
     slot = shards.project(shards.workspace(1))[:2]
 

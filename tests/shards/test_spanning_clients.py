@@ -16,6 +16,8 @@ from tests.support.in_process_shards import InProcessShards, in_process_shards
 from tests.support.router_thread import RouterThread, router_thread
 from tests.support.server_thread import TIMEOUT
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def shards(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessShards]:

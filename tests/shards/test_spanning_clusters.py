@@ -61,6 +61,7 @@ def test_pushes_copies_lists_and_embedded_calls_work_through_a_follower(shards: 
         assert len(caller.do("PUT", "contracts/notes", {**NOTES, "title": "new"})["projects"]) == 3
 
 
+@pytest.mark.slow
 def test_an_embedded_change_whose_answer_is_lost_is_reported_as_unknown(tmp_path: Path) -> None:
     with in_process_shards(tmp_path) as shards:
         project = shards.project(shards.workspace(1))

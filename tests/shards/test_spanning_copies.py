@@ -32,6 +32,7 @@ def rows(caller: Caller, project: str, sql: str = "SELECT text FROM note") -> An
     return caller.do("POST", f"projects/{project}/sql", {"statements": [sql]})["results"][0]["rows"]
 
 
+@pytest.mark.slow
 def test_a_copy_on_another_shard_has_the_chosen_version_and_is_independent(  # K28
     shards: InProcessShards, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -94,6 +95,7 @@ def test_a_copy_on_another_shard_gets_its_own_assets(shards: InProcessShards) ->
     assert copy.download(used) == used.files
 
 
+@pytest.mark.slow
 def test_the_embedded_api_manages_a_workspace_on_another_shard(shards: InProcessShards) -> None:
     api = shards[0].app.api()
     workspace = shards.workspace(1)

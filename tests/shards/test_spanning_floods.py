@@ -24,6 +24,8 @@ from tests.support.server_thread import TIMEOUT
 from tests.support.tenants import Caller, login
 from tests.support.waiting import wait_for
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def shards(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessShards]:

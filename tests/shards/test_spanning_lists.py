@@ -91,6 +91,7 @@ def test_a_short_page_of_one_shard_leaves_no_gap(shards: InProcessShards) -> Non
     assert [each["title"] for each in all_pages(bob, "projects?sort=title&limit=3", "projects")] == list("bcde")
 
 
+@pytest.mark.slow
 def test_workspaces_imports_and_names_are_found_at_any_shard(shards: InProcessShards, projects: object) -> None:  # K26
     workspaces = [shards.workspace(number) for number in (2, 0, 1)]
     begun = []
@@ -140,6 +141,7 @@ def test_a_link_is_checked_by_its_own_shard_wherever_it_is_sent(shards: InProces
     assert [visitor.status("GET", path) for path in paths] == [401] * 4
 
 
+@pytest.mark.slow
 def test_a_list_names_a_shard_that_hangs_unless_it_is_empty(tmp_path: Path) -> None:  # K26
     with in_process_shards(tmp_path, 2, "root", authenticate=login, limits=Limits(shard_list_seconds=0.1)) as shards:
         shards.project(shards.workspace(0), title="here")

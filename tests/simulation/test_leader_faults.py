@@ -102,6 +102,7 @@ class Chaos:
         return pipeline.position, pipeline.row_digest
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_acknowledged_mutations_survive_any_leader_failure(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int

@@ -343,6 +343,7 @@ def test_t7_an_invalid_record_does_not_stop_replication(time: Time) -> None:
     assert delivery.take(1000) is not None and delivery.take(1000) is None
 
 
+@pytest.mark.slow
 def test_t8_a_callback_that_raises_does_not_apply_twice(time: Time, tmp_path: Path) -> None:  # K1
     def raises(*_: object) -> None:
         raise ValueError("of the caller")

@@ -12,6 +12,8 @@ from sharelite.cluster.raft.message_guard import Message, MessageGuard, merge_ac
 from sharelite.cluster.raft.raft_node import RaftNode
 from tests.simulation.raft_simulation import DRIFT, Plan, Violation, WatchedJournal, World
 
+pytestmark = pytest.mark.slow
+
 SEEDS = 200
 PARTS = 4
 

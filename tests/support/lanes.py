@@ -3,12 +3,8 @@
 from __future__ import annotations
 
 import inspect
-import re
-from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from functools import cache
-from pathlib import Path
-from statistics import mean
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
@@ -26,10 +22,6 @@ PROVIDERS = {
 }
 #: The search follows names into modules with these prefixes. The server's own child processes do not count.
 TEST_CODE = ("test_", "conftest.", "tests.", "scripts.", "bench.")
-#: Processor time is a resource too, but only a run shows it.
-SLOW_TESTS = Path(__file__).resolve().parents[1] / "slow_tests.txt"
-MAX_CASE_SECONDS = 0.25
-MAX_FUNCTION_SECONDS = 2.0
 
 
 def resources_of(item: pytest.Function) -> set[str]:
@@ -37,29 +29,6 @@ def resources_of(item: pytest.Function) -> set[str]:
     fixtures = [each.func for definitions in item._fixtureinfo.name2fixturedefs.values() for each in definitions]
     parameters = item.callspec.params.values() if hasattr(item, "callspec") else ()
     return {resource for start in _code_among([item.function, *fixtures, *parameters]) for resource in _reach(start)}
-
-
-def name_of(node_id: str) -> str:
-    """A test function as SLOW_TESTS lists it: without its parameters and its group of xdist."""
-    return re.split(r"[\[@]", node_id)[0]
-
-
-@cache
-def recorded_slow_tests() -> frozenset[str]:
-    return frozenset(line for line in SLOW_TESTS.read_text("utf-8").splitlines() if not line.startswith("#"))
-
-
-def record_slow_tests(reports: Iterable[pytest.TestReport]) -> None:
-    """Rewrite SLOW_TESTS. The cases of a function count with their mean duration, and with their sum."""
-    durations = defaultdict(list)
-    for report in reports:
-        durations[name_of(report.nodeid)].append(report.duration)
-    slow = sorted(
-        name for name, cases in durations.items() if mean(cases) > MAX_CASE_SECONDS or sum(cases) > MAX_FUNCTION_SECONDS
-    )
-    limits = f"{MAX_CASE_SECONDS:g} s per case, or {MAX_FUNCTION_SECONDS:g} s in all"
-    heading = f"# Written by `make record-slow-tests`: tests that took more than {limits}."
-    SLOW_TESTS.write_text("".join(f"{line}\n" for line in (heading, *slow)), "utf-8")
 
 
 @cache

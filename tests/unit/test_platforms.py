@@ -18,6 +18,8 @@ import pytest
 from sharelite.platforms import system
 from tests.support.server_process import TIMEOUT
 
+pytestmark = pytest.mark.portable
+
 LOCK = """
 import sys
 from sharelite.platforms import system

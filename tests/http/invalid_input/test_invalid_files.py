@@ -17,6 +17,8 @@ from tests.http.invalid_input.conftest import Target
 from tests.support.foreign_databases import create_database, rows
 from tests.support.import_export import TIMEOUT, export_bytes, upload, wait_for_import
 
+pytestmark = pytest.mark.slow
+
 PAGE = 4096
 PLAIN = "CREATE TABLE t(id INTEGER PRIMARY KEY, a TEXT); INSERT INTO t VALUES(1, 'one'), (2, 'two');"
 WIDE = "CREATE TABLE t(id INTEGER PRIMARY KEY, a); INSERT INTO t VALUES(1, hex(zeroblob(20000)));"

@@ -397,6 +397,7 @@ def test_a_key_set_is_fetched_even_if_the_client_that_caused_it_disconnects(
     assert asyncio.run(scenario()).user == "ada"
 
 
+@pytest.mark.slow
 def test_a_known_key_does_not_wait_for_a_slow_identity_provider(
     tmp_path: Path, rsa: RSAPrivateKey, login: tuple[str, list[str]], monkeypatch: pytest.MonkeyPatch
 ) -> None:  # P10

@@ -17,6 +17,8 @@ from sharelite.common.model import Statement
 from sharelite.project.sql.project_sql import StatementRejected
 from tests.support.write_pipelines import SCENE
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).resolve().parents[3]
 INSERT = "INSERT INTO note(id) VALUES (?)"
 

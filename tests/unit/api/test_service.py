@@ -142,6 +142,7 @@ SLOW: dict[str, Action] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SLOW)
 def test_work_that_waits_ends_when_its_user_loses_access(tmp_path: Path, name: str) -> None:  # P9
     async def scenario(app: Sharelite) -> None:
@@ -153,6 +154,7 @@ def test_work_that_waits_ends_when_its_user_loses_access(tmp_path: Path, name: s
     run(tmp_path, scenario)
 
 
+@pytest.mark.slow
 def test_a_merge_ends_when_its_user_loses_access(tmp_path: Path) -> None:  # P9
     async def scenario(app: Sharelite) -> None:
         fork = await app.api().create_project(origin="Plan A")
@@ -166,6 +168,7 @@ def test_a_merge_ends_when_its_user_loses_access(tmp_path: Path) -> None:  # P9
     run(tmp_path, scenario)
 
 
+@pytest.mark.slow
 def test_changes_of_tables_end_when_their_user_loses_access(tmp_path: Path) -> None:  # P9
     async def scenario(app: Sharelite) -> None:
         await app.api().create_project(name="Plain")
@@ -177,6 +180,7 @@ def test_changes_of_tables_end_when_their_user_loses_access(tmp_path: Path) -> N
     run(tmp_path, scenario)
 
 
+@pytest.mark.slow
 def test_separate_statements_end_when_their_user_loses_access(tmp_path: Path) -> None:  # P9
     async def scenario(app: Sharelite) -> None:
         texts = ("DELETE FROM note", "INSERT INTO note(id) VALUES ('a')", "SELECT 'secret'")

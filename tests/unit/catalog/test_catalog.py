@@ -28,6 +28,8 @@ from tests.support.in_process_workers import resources_on
 from tests.support.write_pipelines import SCENE, insert
 from tests.unit.project.test_reused_names import SWAP
 
+pytestmark = pytest.mark.portable
+
 
 def run(folder: Path, scenario: Callable[[Catalog], Awaitable[Any]], files: Files | None = None) -> Any:
     async def main() -> Any:
@@ -341,6 +343,7 @@ def test_a_project_deleted_while_it_is_replaced_leaves_no_files(tmp_path: Path) 
     run(tmp_path, scenario)
 
 
+@pytest.mark.slow
 def test_a_closed_project_follows_a_swap_that_ends_with_its_own_contract(tmp_path: Path) -> None:  # C11
     async def values(catalog: Catalog, project: str) -> list[Any]:
         async with catalog.hold(project) as opened:

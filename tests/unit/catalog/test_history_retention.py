@@ -101,6 +101,7 @@ def test_a_clock_that_jumps_forward_drops_nothing_for_a_day(
     run(tmp_path, scenario)
 
 
+@pytest.mark.slow
 def test_the_catalog_forgets_deleted_projects(tmp_path: Path, days_ago: SetAge) -> None:  # H20
     async def scenario(catalog: Catalog, _: SnapshotStores) -> None:
         assert catalog.own is not None

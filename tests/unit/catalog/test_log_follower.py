@@ -123,6 +123,7 @@ def test_a_job_runs_only_on_the_leader_and_catches_up_when_elected(tmp_path: Pat
     run(tmp_path, scenario)
 
 
+@pytest.mark.slow
 def test_a_job_resumes_page_by_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(log_follower, "RESUME_PROJECTS", 2)
 

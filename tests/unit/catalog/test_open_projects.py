@@ -31,6 +31,8 @@ from tests.support.recording_disk import Disk, Step, files_after_power_loss, wri
 from tests.support.write_pipelines import SCENE
 from tests.support.write_pipelines import put as upsert
 
+pytestmark = pytest.mark.slow
+
 SHORT_IDLE = Limits(open_projects=3, idle_seconds=0.02)
 LONG_IDLE = Limits(open_projects=3, idle_seconds=3600.0)
 

@@ -217,6 +217,7 @@ class World(RuleBasedStateMachine):
         assert self.retired <= self.gone
 
 
+@pytest.mark.slow
 def test_random_events_match_the_model() -> None:  # L15
     run_state_machine_as_test(World)
 

@@ -197,6 +197,7 @@ def test_a_missing_key_file_is_reported(tmp_path: Path) -> None:  # W16
     assert isinstance(failed.exception, ShareliteError) and "--create" in str(failed.exception)
 
 
+@pytest.mark.slow
 def test_projects_are_created_listed_renamed_and_deleted(tmp_path: Path) -> None:  # W16
     (tmp_path / "notes.json").write_text(json.dumps(NOTES))
     with ServerThread(tmp_path / "data") as server:
@@ -215,6 +216,7 @@ def test_projects_are_created_listed_renamed_and_deleted(tmp_path: Path) -> None
         assert "/name" in str(bad.exception)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("terminal", [{}, {"FORCE_COLOR": "1", "COLUMNS": "80"}], ids=["piped", "terminal"])
 def test_long_names_do_not_truncate_ids(tmp_path: Path, terminal: dict[str, str]) -> None:
     with ServerThread(tmp_path / "data") as server:
@@ -236,6 +238,7 @@ def test_an_invalid_url_is_reported(url: str) -> None:  # W16
     )
 
 
+@pytest.mark.slow
 def test_the_url_option_can_follow_the_subcommand(tmp_path: Path) -> None:
     unreachable = ("projects", "--url", f"http://127.0.0.1:{free_port()}", "--token", "t")
     with ServerThread(tmp_path / "data") as server:
@@ -244,6 +247,7 @@ def test_the_url_option_can_follow_the_subcommand(tmp_path: Path) -> None:
         assert "shop" in run("projects", "list", "--server", server.url).stdout
 
 
+@pytest.mark.slow
 def test_a_project_without_a_contract_accepts_create_table(tmp_path: Path) -> None:  # Q13
     with ServerThread(tmp_path / "data") as server:
         at = ("--url", server.url)
@@ -260,6 +264,7 @@ def test_an_unwritable_output_file_is_reported(tmp_path: Path) -> None:  # W16
     assert f"{target}: No such file or directory" in message
 
 
+@pytest.mark.slow
 def test_an_export_rejects_a_file_name_of_another_format(tmp_path: Path) -> None:  # W16
     with ServerThread(tmp_path / "data") as server:
         server.project("plan")

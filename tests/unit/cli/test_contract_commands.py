@@ -72,6 +72,7 @@ def project(server: ServerThread, name: str, *changes: Any) -> str:
     return made
 
 
+@pytest.mark.slow
 def test_push_upgrades_projects_that_lose_nothing(server: ServerThread, tmp_path: Path) -> None:  # C7, C12
     output_of(run(server, "push", write(tmp_path, "grows", one_table({"height": TEXT, "unused": TEXT}))))
     made = project(server, "grows", ["i", "t", ["a"], {"height": "3.2"}])
@@ -82,6 +83,7 @@ def test_push_upgrades_projects_that_lose_nothing(server: ServerThread, tmp_path
     assert answer.json()["results"][0]["rows"] == [["a", 3.2]]
 
 
+@pytest.mark.slow
 def test_push_stops_before_values_are_lost(server: ServerThread, tmp_path: Path) -> None:  # C10, C12
     output_of(run(server, "push", write(tmp_path, "plan", one_table({"height": TEXT}))))
     made = project(server, "plan", ["i", "t", ["a"], {"height": "3.2"}], ["i", "t", ["b"], {"height": "high"}])
@@ -106,6 +108,7 @@ def test_push_stops_before_values_are_lost(server: ServerThread, tmp_path: Path)
     ]  # fmt: skip
 
 
+@pytest.mark.slow
 def test_push_names_the_rows_that_violate_the_contract(server: ServerThread, tmp_path: Path) -> None:  # C9
     output_of(run(server, "push", write(tmp_path, "strict", one_table({"a": TEXT}))))
     project(server, "strict", ["i", "t", ["k"], {}])

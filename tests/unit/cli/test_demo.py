@@ -17,6 +17,8 @@ from sharelite.cli.remote_server import RemoteServer
 from tests.support.command_line import error_of
 from tests.support.server_thread import ServerThread
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def server(tmp_path: Path) -> Iterator[RemoteServer]:

@@ -40,6 +40,7 @@ def run(server: ServerThread, *args: str, script: str = "") -> Result:
     return CliRunner().invoke(sharelite, ["sql", "--url", server.url, *args], input=script)
 
 
+@pytest.mark.slow
 def test_a_script_is_run_statement_by_statement(server: ServerThread, plan: str) -> None:  # D9
     script = """INSERT INTO note(id) VALUES ('a;b'), -- two
         ('c'); BEGIN; DELETE FROM note WHERE id = 'c'; ROLLBACK;
@@ -59,6 +60,7 @@ def test_a_script_keeps_the_line_breaks_inside_of_texts(server: ServerThread, pl
     assert done.output.split()[-2:] == ["id", b"a\r\nb\rc".hex().upper()], done.output
 
 
+@pytest.mark.slow
 def test_dot_commands_list_projects_tables_and_contracts(server: ServerThread, plan: str) -> None:
     script = f".projects\n.use {plan}\n.tables\n.schema note\n.indexes\n.timer on\nSELECT 1 AS one;\n"
     script += "INSERT INTO layer(id) VALUES ('dumped');\n.dump\n.help\n.quit\nSELECT 'after';"

@@ -162,6 +162,7 @@ def test_a_data_directory_in_use_is_not_verified(tmp_path: Path) -> None:  # L10
         assert isinstance(run("verify", tmp_path / "data").exception, DirectoryInUse)
 
 
+@pytest.mark.slow
 def test_a_project_is_published_as_plain_files_from_a_server(tmp_path: Path) -> None:  # I9
     with ServerThread(tmp_path / "data") as server:
         project = server.project("plan")
@@ -176,6 +177,7 @@ def test_a_project_is_published_as_plain_files_from_a_server(tmp_path: Path) -> 
         assert plain.execute("PRAGMA integrity_check").fetchone() == ("ok",)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("knows", [True, False])
 def test_a_project_is_published_from_a_server_below_a_path(tmp_path: Path, knows: bool) -> None:  # I9, W13
     """The server knows its path, or a proxy strips it."""
@@ -212,6 +214,7 @@ def test_a_project_is_published_from_a_data_directory(data: Path, tmp_path: Path
     assert isinstance(run("publish", "missing", tmp_path / "out", "--data", data).exception, ShareliteError)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("served", [True, False])
 def test_a_damaged_chunk_is_rebuilt_before_publishing(data: Path, tmp_path: Path, served: bool) -> None:  # I2, I9
     (manifest,) = (path for path in (project_of(data) / "snapshots").glob("*-3-*"))
@@ -241,6 +244,7 @@ def announced(content: bytes, version: int) -> dict[str, Any]:
     return {**described, "hash": found.hexdigest(), "size": len(content)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["kill", "full"])
 def test_latest_json_names_a_complete_file_after_any_interruption(tmp_path: Path, fault: Fault) -> None:  # I9
     old = b"old" * 9000

@@ -214,12 +214,14 @@ def test_other_types_cannot_be_sent() -> None:
         mutation_codec.decode(msgpack.packb(msgpack.ExtType(mutation_codec.VALUE, msgpack.packb(["Popen", {}]))))
 
 
+@pytest.mark.slow
 def test_the_largest_mutation_fits_into_a_frame() -> None:
     numbers = [0.5] * ((32 << 20) // len("0.5,"))  # the value that grows most when encoded
     mutation = Mutation("ann", Edit((Operation("s", "note", ("n",), {"shape": numbers}),)))
     assert len(mutation_codec.encode(mutation)) < MAX_FRAME
 
 
+@pytest.mark.slow
 def test_a_message_that_is_too_large_does_not_affect_other_requests() -> None:
     async def scenario(a: NodeLinks, b: NodeLinks) -> None:
         async def late(node: str, request: Slow) -> Any:
@@ -243,6 +245,7 @@ def test_a_message_that_is_too_large_does_not_affect_other_requests() -> None:
     run_linked(scenario)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("key", "cluster"), [(OTHER, "cluster"), (KEY, "other")], ids=["another key", "another cluster"]
 )
@@ -288,6 +291,7 @@ def test_a_node_can_restart_at_another_address() -> None:  # K12
     run_linked(scenario)
 
 
+@pytest.mark.slow
 def test_the_response_timeout_exceeds_the_connection_timeout() -> None:  # K4
     async def slow(node: str, request: Slow) -> Any:
         await asyncio.sleep(1.0)

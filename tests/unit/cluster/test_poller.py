@@ -5,7 +5,11 @@ from __future__ import annotations
 import select
 import socket
 
+import pytest
+
 from sharelite.cluster.raft.poller import READ, Poller
+
+pytestmark = pytest.mark.portable
 
 
 def test_a_callback_can_unsubscribe_another_ready_socket() -> None:

@@ -90,6 +90,7 @@ def exhausted_socket(*_: Any, **__: Any) -> socket.socket:
     raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
 
 
+@pytest.mark.slow
 def test_an_unknown_node_gets_responses_while_connected(
     endpoints: Callable[..., Endpoint], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -115,6 +116,7 @@ def test_a_removed_member_gets_responses_while_connected(endpoints: Callable[...
     poll_until([ann, bob], lambda: ann.received)
 
 
+@pytest.mark.slow
 def test_the_buffer_of_a_slow_peer_is_bounded(
     endpoints: Callable[..., Endpoint], monkeypatch: pytest.MonkeyPatch
 ) -> None:  # K19
@@ -195,6 +197,7 @@ def memory(pid: int) -> int:
     return pages * 4096
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ATTACKS)
 def test_an_unauthenticated_connection_is_closed_soon(single_node: RealCluster, name: str) -> None:  # K19
     pid = single_node.handles[0].pid
@@ -209,6 +212,7 @@ def test_an_unauthenticated_connection_is_closed_soon(single_node: RealCluster, 
     assert set(single_node.owners[0].payloads[record_count:]) == {b"still there"}
 
 
+@pytest.mark.slow
 def test_many_unauthenticated_connections_replace_each_other(single_node: RealCluster) -> None:  # K19
     host, port = single_node.members[0].address.split(":")
     connections = [socket.create_connection((host, int(port)), timeout=TIMEOUT) for _ in range(100)]

@@ -30,6 +30,7 @@ ITEMS = {
 }
 
 
+@pytest.mark.slow
 def test_rows_are_changed_and_deleted_as_fast_as_they_are_inserted(tmp_path: Path) -> None:
     ann = Client(new_pipeline(tmp_path, ITEMS))
 

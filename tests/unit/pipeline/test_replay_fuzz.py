@@ -224,6 +224,7 @@ def play(pair: Pair, seed: int, rounds: int = 60) -> None:
     pair.check()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(40))
 def test_replaying_the_log_gives_the_same_rows_as_sql(pair: Pair, seed: int) -> None:  # M1
     play(pair, seed)

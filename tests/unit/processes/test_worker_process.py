@@ -21,6 +21,8 @@ from sharelite.processes.child_process import MAX_MESSAGE_BYTES, ChildProcess, f
 from sharelite.processes.worker_process import Cancelled, NoProgress, ProcessEnded, WorkerProcess
 from tests.support.echo_process import EchoFailed
 
+pytestmark = pytest.mark.slow
+
 T = TypeVar("T")
 
 

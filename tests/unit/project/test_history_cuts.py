@@ -21,6 +21,8 @@ from tests.support.write_pipelines import databases, delete, put, reopen_pipelin
 from tests.unit.project.test_project import open_project
 from tests.unit.sync.test_long_values import NOTES, prose
 
+pytestmark = pytest.mark.slow
+
 MARKER = "zq7marker"
 
 

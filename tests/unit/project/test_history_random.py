@@ -26,6 +26,8 @@ from tests.support.contract_files import insert
 from tests.support.write_pipelines import SCENE, Client, delete, put
 from tests.unit.project.test_project import open_project
 
+pytestmark = pytest.mark.slow
+
 SEEDS = range(200) if os.environ.get("SHARELITE_LONG") else range(3)
 STEPS = 25
 FIRST = Contract.parse(SCENE).hash

@@ -11,6 +11,8 @@ from sharelite.common.errors import Damaged, Rejected, Unavailable
 from sharelite.project.snapshots import past_snapshots
 from tests.unit.storage.test_snapshots import hash_of, publishing_project
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_past_version_has_its_original_bytes(tmp_path: Path) -> None:  # H1
     with publishing_project(tmp_path / "here") as here:

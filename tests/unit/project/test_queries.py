@@ -16,6 +16,8 @@ from sharelite.sql.statement_runner import StatementRunner
 from tests.support.queries import process_id, stuck, stuck_once
 from tests.support.write_pipelines import new_pipeline
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def sources(tmp_path: Path) -> list[Source]:

@@ -24,6 +24,8 @@ from tests.support.write_pipelines import Client, put
 from tests.unit.project.test_project import open_project
 from tests.unit.schema.test_renames import ID, SCHEMA, TXT, contract, table, text, was
 
+pytestmark = pytest.mark.slow
+
 
 def item(**properties: Any) -> Contract:
     return contract(item=table({**ID, **properties}))

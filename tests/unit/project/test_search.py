@@ -151,6 +151,7 @@ def intersects(one: Sequence[Any], other: Sequence[Any], box: tuple[float, ...])
     return None not in (*one, *other) and all(min(a, b) <= high and max(a, b) >= low for a, b, low, high in pairs)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_search_equals_a_full_scan(tmp_path: Path, seed: int) -> None:  # T1
     """Across edits, restores, upgrades, restarts, and lost or damaged indexes."""
@@ -232,6 +233,7 @@ def test_a_rewritten_table_is_indexed_again(tmp_path: Path) -> None:  # T1
     asyncio.run(scenario())
 
 
+@pytest.mark.slow
 def test_a_long_statement_does_not_block_other_clients(tmp_path: Path) -> None:  # Q7
     """Determining whether it uses a search index takes half a second."""
 
@@ -286,6 +288,7 @@ def test_indexes_of_damaged_rows_are_deleted(tmp_path: Path) -> None:  # T1
     asyncio.run(scenario())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("filler", ["elm ", "树", "é,"])
 def test_a_long_text_is_indexed_in_blocks(tmp_path: Path, filler: str) -> None:  # T2
     text = filler * (3 * BLOCK_BYTES // len(filler.encode()) - 1) + " old oak"

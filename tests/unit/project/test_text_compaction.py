@@ -48,6 +48,7 @@ def typed(doc: Doc[Any], at: int, letters: str, deleted: int = 0) -> bytes:
     return doc.get_update(before)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(20))
 def test_rows_in_any_order_give_the_typed_text_and_stay_few(seed: int) -> None:  # Y2
     rng = random.Random(seed)

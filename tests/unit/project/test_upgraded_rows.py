@@ -30,6 +30,7 @@ async def redefine(editor: Editor, *statements: str) -> None:
         await editor.project.redefine(sql, "ann", lose_data=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "change",
     [SIZED, "ALTER TABLE item ADD size REAL DEFAULT 5", "ALTER TABLE item ADD size REAL NOT NULL DEFAULT 5"],
@@ -52,6 +53,7 @@ def test_rows_from_before_a_new_property_get_its_initial_value(tmp_path: Path, c
     asyncio.run(run())
 
 
+@pytest.mark.slow
 def test_a_rollback_keeps_the_time_in_a_new_property(tmp_path: Path) -> None:  # C13
     async def run() -> None:
         async with editing(tmp_path, FIRST) as editor:

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import apsw
+import pytest
 
 from sharelite.common.model import Mutation, MutationId, Statement
 from sharelite.project.history.project_history import RollbackResult
@@ -58,6 +59,7 @@ def test_named_versions_can_be_read_during_a_write(tmp_path: Path) -> None:  # H
     run(tmp_path, scenario)
 
 
+@pytest.mark.slow
 def test_a_restore_across_rewritten_tables_includes_concurrent_edits(tmp_path: Path) -> None:  # H5
     async def scenario(project: Project, ann: Client) -> None:
         first = await project.mutate(ann.mutation(insert("note", "a", text="one", size=5.0), insert("note", "b")))
@@ -74,6 +76,7 @@ def test_a_restore_across_rewritten_tables_includes_concurrent_edits(tmp_path: P
     run(tmp_path, scenario)
 
 
+@pytest.mark.slow
 def test_a_concurrent_contract_change_stops_a_restore(tmp_path: Path) -> None:  # H6
     async def scenario(project: Project, ann: Client) -> None:
         first = await project.mutate(ann.mutation(insert("note", "a", text="one")))
@@ -114,6 +117,7 @@ def test_creating_old_snapshots_leaves_reader_threads_free(tmp_path: Path) -> No
     run(tmp_path, scenario)
 
 
+@pytest.mark.slow
 def test_a_snapshot_of_the_current_version_excludes_later_commits(tmp_path: Path) -> None:  # H1
     async def scenario(project: Project, ann: Client) -> None:
         late = ann.mutation(put("note", "a"))

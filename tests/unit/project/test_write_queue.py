@@ -236,6 +236,7 @@ def test_a_checkpoint_is_not_starved_by_constant_writes(tmp_path: Path) -> None:
     run(tmp_path, scenario)
 
 
+@pytest.mark.slow
 def test_a_checkpoint_waits_for_a_pause(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sharelite.project.write_queue.CHECKPOINT_IDLE_SECONDS", 0.5)  # a busy machine pauses too
 
@@ -364,6 +365,7 @@ def test_a_full_disk_does_not_fail_a_committed_schema_change(tmp_path: Path) -> 
     pipeline.close()
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
 def test_a_checkpoint_is_retried_after_a_full_disk(tmp_path: Path) -> None:  # L3
     disk = _Full("cramped")

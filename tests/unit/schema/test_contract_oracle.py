@@ -8,6 +8,7 @@ from typing import Any
 
 import apsw
 import jsonschema
+import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
@@ -18,6 +19,8 @@ from sharelite.schema.tables.table_ddl import create_steps
 from sharelite.sync.log.schema_steps import run_steps
 from tests.support.contract_files import database, insert, rows
 from tests.support.contract_strategies import documents, rows_of
+
+pytestmark = pytest.mark.slow
 
 Case = tuple[Contract, Row]
 Upgraded = tuple[Contract, Contract, list[Row]]

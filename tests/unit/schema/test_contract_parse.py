@@ -58,6 +58,7 @@ class Endless(dict[str, Any]):
         return ((f"p{number}", {"type": "string"}) for number in count())
 
 
+@pytest.mark.slow
 def test_a_contract_that_is_too_large_is_not_read_to_its_end() -> None:  # C1
     with pytest.raises(ContractInvalid, match="262,144 bytes"):
         Contract.parse(one_table(Endless()) | {"properties": Endless()})

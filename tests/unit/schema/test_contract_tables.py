@@ -114,6 +114,7 @@ def test_a_literal_evaluates_to_its_value(value: object) -> None:
     assert (found, type(found)) == (value, type(value))
 
 
+@pytest.mark.slow
 def test_a_thousand_properties_make_a_table_and_a_view() -> None:  # C3
     leaf = {"type": "string", "default": "x"}
     groups = {
@@ -133,6 +134,7 @@ def test_more_columns_than_sqlite_allows_are_rejected_early() -> None:  # C1
         Contract.parse(one_table({f"p{number}": {"type": "string"} for number in range(1_900)}))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("wrap", [lambda part: part, lambda part: {"type": "array", "items": part}])
 def test_references_that_multiply_properties_are_rejected_at_once(wrap: Any) -> None:  # C1
     twice = [{"$ref": f"#/$defs/d{number}"} for number in range(30)]

@@ -7,6 +7,7 @@ from contextlib import closing
 from typing import Any
 
 import apsw
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -62,6 +63,7 @@ def create_database(contract: Contract) -> apsw.Connection:
     return connection
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(
     st.fixed_dictionaries({name: condition | st.just(True) for name, condition in CONDITIONS.items()}),

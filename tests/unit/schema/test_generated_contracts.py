@@ -60,6 +60,7 @@ def test_the_server_stores_what_the_library_accepts(name: str) -> None:  # C3, C
     assert [write_and_read(contract, row) for row in sample.bad] == [None] * len(sample.bad)
 
 
+@pytest.mark.slow
 @every_sample
 def test_the_browser_agrees_with_the_server(name: str) -> None:  # C3, C5
     contract = Contract.parse(samples()[name].contract)

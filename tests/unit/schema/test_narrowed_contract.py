@@ -141,6 +141,7 @@ def test_the_narrowed_contract_has_exactly_the_visible_columns(path: Path) -> No
     check()
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(contract_strategies.documents(), st.data())
 def test_the_narrowed_contract_accepts_the_visible_part_of_each_valid_row(document: Any, data: st.DataObject) -> None:

@@ -40,6 +40,7 @@ def test_each_use_of_a_parameter_counts(value: Any, parameter: Any) -> None:
         bind_scope(contract, read_claim({"role": "r", "a": parameter}), None)
 
 
+@pytest.mark.slow
 def test_roles_and_selections_need_a_limited_number_of_tables() -> None:
     document = {"properties": {f"t{number}": table({}) for number in range(MAX_TABLES + 1)}}
     contract = Contract.parse(document)

@@ -58,6 +58,7 @@ def test_a_null_parameter_does_not_match_the_rows_without_a_value(layers: Any) -
     assert keys(scope, "element", stored=[("element", {"id": "loose"})]) == []
 
 
+@pytest.mark.slow
 def test_a_subtree_can_be_deep_and_a_cycle_is_not_in_it() -> None:
     chain: list[tuple[str, Row]] = [("folder", {"id": "plans"})]
     chain += [("folder", {"id": f"f{depth}", "parent": f"f{depth - 1}" if depth else "plans"}) for depth in range(1500)]

@@ -13,6 +13,8 @@ from sharelite.storage.folder_store import UNFINISHED, open_store
 from sharelite.storage.object_store import ObjectNotFound, ObjectStore, ObjectStoreError, in_parallel
 from tests.support.backup_stores import make_bucket, s3_server
 
+pytestmark = pytest.mark.portable
+
 
 @pytest.fixture(scope="module")
 def endpoint() -> Iterator[str]:
@@ -85,6 +87,7 @@ def test_the_error_for_an_invalid_backup_url_has_a_next_step(endpoint: str, addr
         open_store(address.format(endpoint)).put("a", b"")
 
 
+@pytest.mark.slow
 def test_an_interrupted_download_is_retried(endpoint: str) -> None:  # A1
     answers = [
         b"HTTP/1.1 200 OK\r\ncontent-length: 6\r\n\r\nhal",

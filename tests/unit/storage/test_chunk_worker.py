@@ -71,6 +71,7 @@ def faulty(folder: Path, step: int, fault: str) -> ChunkWorker:
     return ChunkWorker(folder / "chunks", "tests.support.faulty_chunk_process", str(step), fault)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stride", STRIDES)
 @pytest.mark.parametrize(("fault", "message"), [("kill", "the snapshot process ended"), ("full", "is full")])
 def test_an_interrupted_snapshot_is_not_published(tmp_path: Path, fault: str, message: str, stride: int) -> None:  # I4
@@ -96,6 +97,7 @@ def test_an_interrupted_snapshot_is_not_published(tmp_path: Path, fault: str, me
     assert step > 8, f"only {step} steps"
 
 
+@pytest.mark.slow
 def test_a_killed_chunk_process_is_replaced(tmp_path: Path, chunk_worker: ChunkWorker) -> None:  # I4
     with publishing_project(tmp_path / "here", chunk_maker=chunk_worker) as here:
         here.write(0, 20)
@@ -107,6 +109,7 @@ def test_a_killed_chunk_process_is_replaced(tmp_path: Path, chunk_worker: ChunkW
         assert chunk_worker.pid not in (first, None)
 
 
+@pytest.mark.slow
 def test_a_hanging_chunk_process_is_killed(tmp_path: Path) -> None:  # I4
     with (
         closing(ChunkWorker(tmp_path / "here" / "chunks", silence=TIMEOUT)) as chunk_worker,
@@ -124,6 +127,7 @@ def test_a_hanging_chunk_process_is_killed(tmp_path: Path) -> None:  # I4
         assert_intact(here, tmp_path)
 
 
+@pytest.mark.slow
 def test_closing_a_project_cancels_its_snapshot(tmp_path: Path) -> None:
     with (
         closing(ChunkWorker(tmp_path / "here" / "chunks", "tests.support.endless_process")) as chunk_worker,

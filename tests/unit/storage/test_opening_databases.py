@@ -13,6 +13,8 @@ import pytest
 
 from sharelite.storage.files import Files
 
+pytestmark = pytest.mark.portable
+
 LOCKED_SECONDS = 0.1
 OPENERS: dict[str, Callable[[Files, Path], apsw.Connection]] = {
     "writer": lambda files, path: files.data(path, "apply"),

@@ -323,6 +323,7 @@ def test_a_truncated_or_foreign_write_ahead_log_is_not_published(tmp_path: Path)
         assert here.publisher.snapshots.names() == []
 
 
+@pytest.mark.slow
 def test_changed_pages_are_listed(tmp_path: Path) -> None:
     with publishing_project(tmp_path) as here:
         for start in range(0, 2000, 200):
@@ -424,6 +425,7 @@ def random_history(folder: Path, rng: random.Random) -> dict[int, str]:
         return by_seq
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [*range(6), *[pytest.param(n, marks=pytest.mark.long) for n in range(6, 200)]])
 def test_replicas_with_the_same_entries_have_identical_files(tmp_path: Path, seed: int) -> None:
     """The replicas group entries differently into transactions, and differ in checkpoints, restarts, kills and power

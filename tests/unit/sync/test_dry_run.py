@@ -496,6 +496,7 @@ def test_a_rejection_does_not_contain_the_pushed_values(ann: Client) -> None:
     assert many.rejection is not None and len(many.rejection.errors) == 20
 
 
+@pytest.mark.slow
 def test_a_row_that_grows_beyond_64_mib_is_rejected(pipeline: WritePipeline) -> None:  # M15
     free = {
         "type": "object",
@@ -509,6 +510,7 @@ def test_a_row_that_grows_beyond_64_mib_is_rejected(pipeline: WritePipeline) -> 
     assert ann.do(update("t", "1", b="y")).kind == "committed"
 
 
+@pytest.mark.slow
 def test_passing_unique_values_along_takes_linear_time(tmp_path: Path) -> None:  # M12
     ran: list[str] = []
     numbered = {"id": {"type": "integer"}, "n": {"type": "integer", "x-sql": {"unique": True}}}
@@ -541,6 +543,7 @@ def test_since_covers_a_limited_number_of_versions(
     assert code(ann.do(insert("note", "y"), expect=(Expectation("since", "note", ("n2",), {}, start),))) == "conflict"
 
 
+@pytest.mark.slow
 def test_a_deep_tree_is_checked_in_linear_time(ann: Client, pipeline: WritePipeline) -> None:  # M13
     chain = [insert("layer", f"c{i}", parent=f"c{i - 1}" if i else None) for i in range(9000)]
     assert ann.do(*chain).kind == "committed"
@@ -550,6 +553,7 @@ def test_a_deep_tree_is_checked_in_linear_time(ann: Client, pipeline: WritePipel
     assert ann.do(*deeper[:-1]).kind == "committed"
 
 
+@pytest.mark.slow
 def test_the_changes_of_a_mutation_are_limited(ann: Client) -> None:  # M15
     ann.do(*[insert("note", f"b{i}", any="x" * 1_000_000) for i in range(30)])
     assert code(ann.sql("UPDATE note SET any = any || any || 'y' WHERE id LIKE 'b%'")) == "too_large"

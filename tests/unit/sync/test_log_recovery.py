@@ -144,6 +144,7 @@ def test_a_database_in_use_is_repaired_when_the_project_is_opened_again(tmp_path
     again.close()
 
 
+@pytest.mark.slow
 def test_a_batch_larger_than_the_cache_is_not_mistaken_for_an_external_write(
     pipeline: WritePipeline, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:  # L5
@@ -370,6 +371,7 @@ def test_a_client_continues_after_results_that_an_older_log_lacks(pipeline: Writ
     assert code(Client(pipeline, start=3).do(insert("note", "late"))) == "expired_id"
 
 
+@pytest.mark.slow
 def test_outcomes_are_kept_for_thirty_days_and_at_least_a_thousand(
     pipeline: WritePipeline, tmp_path: Path
 ) -> None:  # M5
@@ -439,6 +441,7 @@ def test_rejections_do_not_slow_down_reading_commits(pipeline: WritePipeline, tm
     reader.close()
 
 
+@pytest.mark.slow
 def test_the_log_of_a_busy_project_is_preallocated(pipeline: WritePipeline, tmp_path: Path) -> None:
     ann = Client(pipeline)
     wal = tmp_path / "log.db-wal"

@@ -186,6 +186,7 @@ def random_edit(random: Random) -> str:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(150))
 def test_a_random_merge_is_consistent_and_the_same_in_both_directions(seed: int) -> None:  # H9, H10, H11
     random = Random(seed)

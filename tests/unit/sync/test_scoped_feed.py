@@ -222,6 +222,7 @@ def test_a_slow_client_is_served_later_and_its_memory_is_released(site: Site) ->
     site.memory.take("another", MEMORY)
 
 
+@pytest.mark.slow
 def test_only_the_visible_part_of_a_commit_must_fit_the_feed(site: Site) -> None:  # P34
     without_costs = Store(site, GUEST)
     with_costs = Store(site, VIEWERS[4])

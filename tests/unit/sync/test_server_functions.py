@@ -106,6 +106,7 @@ def _stubborn(transaction: Transaction, args: Any) -> None:
             time.sleep(0.01)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "function",
     [_loop, _stubborn, lambda transaction, args: time.sleep(4), lambda transaction, args: transaction.execute(ENDLESS)],
@@ -127,6 +128,7 @@ def test_a_transaction_is_unusable_after_its_function(tmp_path: Path) -> None:  
     pipeline.close()
 
 
+@pytest.mark.slow
 def test_threads_end_with_their_event_loop(tmp_path: Path) -> None:
     before = threading.enumerate()
     call(tmp_path, _loop)

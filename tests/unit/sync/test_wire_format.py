@@ -130,11 +130,13 @@ def test_a_push_with_an_invalid_body_is_rejected_under_its_id(changes: str) -> N
     assert mutation.rejection is not None and mutation.rejection.code == "invalid" and mutation.rejection.message
 
 
+@pytest.mark.slow
 def test_a_push_with_too_many_operations_is_rejected() -> None:  # M15
     mutation = push("[" + ",".join(['["d","t",["a"]]'] * (MAX_OPERATIONS + 1)) + "]")
     assert mutation.rejection is not None and mutation.rejection.code == "too_large"
 
 
+@pytest.mark.slow
 def test_other_threads_run_while_a_large_push_is_decoded() -> None:
     changes = "[" + ",".join(['["d","t",["a"]]'] * (MAX_OPERATIONS + 1)) + "]"
     decoding = threading.Thread(target=push, args=[changes])

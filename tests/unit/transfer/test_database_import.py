@@ -258,6 +258,7 @@ def test_page_sizes_encodings_and_reserved_bytes_do_not_matter(tmp_path: Path, o
     assert rows(other, "SELECT * FROM money_full_") == rows(base, "SELECT * FROM money_full_")
 
 
+@pytest.mark.slow
 def test_the_row_digest_does_not_depend_on_the_number_of_processes(tmp_path: Path) -> None:  # J1
     sql = """CREATE TABLE t(id INTEGER PRIMARY KEY, a TEXT, b REAL);
         WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n WHERE i<120000)
@@ -282,6 +283,7 @@ def test_a_damaged_file_is_rejected_with_the_reason(tmp_path: Path) -> None:  # 
     assert "damaged" in rejection(path)
 
 
+@pytest.mark.slow
 def test_a_file_that_a_contract_cannot_hold_is_rejected_clearly(tmp_path: Path) -> None:  # J3
     tables = ";".join(f"CREATE TABLE t{number}(a, b, c)" for number in range(3000))
     assert "3,000 tables, 9,000 columns" in rejection(create_database(tmp_path / "many.db", tables))
@@ -305,6 +307,7 @@ def test_a_file_that_violates_its_own_keys_is_rejected(tmp_path: Path) -> None: 
     assert "UNIQUE constraints" in rejection(path)
 
 
+@pytest.mark.slow
 def test_an_endless_expression_times_out(tmp_path: Path) -> None:  # J3
     sql = """CREATE TABLE t(a, g AS (length(replace(hex(zeroblob(200000)), '0', hex(a)))));
         WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n WHERE i<1000) INSERT INTO t SELECT i FROM n"""

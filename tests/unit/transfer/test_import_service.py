@@ -19,6 +19,7 @@ from tests.support.in_process_workers import workers_on
 from tests.unit.catalog.test_catalog import run
 
 
+@pytest.mark.slow
 def test_an_import_can_be_finished_once_the_disk_has_space_again(tmp_path: Path) -> None:  # J4
     content = database_bytes(tmp_path / "sample.db", SAMPLE)
     steps = Steps(fault="full")

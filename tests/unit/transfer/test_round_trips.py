@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import apsw
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
@@ -29,6 +30,8 @@ from tests.support.contract_files import database, everything, insert
 from tests.support.contract_strategies import documents, rows_of
 from tests.support.import_export import content
 from tests.support.write_pipelines import SCENE
+
+pytestmark = pytest.mark.slow
 
 DECLARED = (
     "",
