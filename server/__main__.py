@@ -40,7 +40,7 @@ COMMANDS = {
     "verify": "Check the integrity of a data directory.",
     "backup": "Check, list, verify and clean up backups.",
     "restore": "Restore projects from a backup.",
-    "token": "Create access tokens and the key file that signs them.",
+    "token": "Create access tokens and their key file, or explain a token.",
 }
 
 

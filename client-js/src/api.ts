@@ -571,9 +571,9 @@ export interface OpenOptions<P = Registered> {
   token?: string | (() => string | Promise<string>);
   /**
    * Keeps the project and the user's edits on this device. Next time, the store opens from there, also without a network,
-   * and downloads only what has changed. Each user has a copy of their own. The user is `user`, or the subject of the
-   * token; otherwise the server is asked. To start offline with a cookie login, pass the user's name on the server as
-   * `user`. Default false.
+   * and downloads only what has changed. Each user has a copy of their own. The server is asked who the user is, with a
+   * JWT only the first time. To start offline with a cookie login, pass the user's name on the server as `user`. Default
+   * false.
    */
   device?: boolean | { user: string };
   engine?: 'sqlite-wasm' | 'sqljs';

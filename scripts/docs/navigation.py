@@ -34,6 +34,7 @@ NAVIGATION = {
         "docs/models.md": ("Pydantic and Zod", "Pydantic 与 Zod"),
         "docs/changing-the-contract.md": ("Changing the contract", "修改数据契约"),
         "docs/login.md": ("Your own login", "接入登录系统"),
+        "docs/providers.md": ("Identity providers", "身份提供方"),
         "docs/roles.md": ("Roles and scopes", "角色与数据范围"),
         "docs/saas.md": ("Build a SaaS", "构建 SaaS"),
         "docs/webhooks.md": ("Webhooks", "Webhook"),

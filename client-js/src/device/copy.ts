@@ -24,7 +24,7 @@ export async function deviceCopy(
 ): Promise<DeviceCopy> {
   const platform: DevicePlatform = createPlatform(overrides);
   // Loaded on demand, like in `openStore`.
-  const { channelOf, copyName, ownWorker, userOf } = await import('./device.js');
+  const { channelOf, copyName, forgetUser, ownWorker, userOf } = await import('./device.js');
   const { deleteAssets, unsentAssets } = await import('./stored-assets.js');
   const http = new Http(options, platform);
   const user = await userOf(options.device, http);
@@ -66,6 +66,7 @@ export async function deviceCopy(
           'unavailable',
           'another window still uses the copy on the device; close it, then delete the copy again',
         );
+      if ((await ask({ type: 'list', user }, 'listed')).copies.length === 0) forgetUser(user);
     },
   };
 }

@@ -12,7 +12,6 @@ import type { Identity } from '../sync/server-messages.js';
 import { Outbox, type Journal, type StoredPush } from '../sync/outbox.js';
 import { within } from '../sync/timeouts.js';
 import { textOf } from '../sync/text.js';
-import { subjectOf } from '../sync/token.js';
 import { waitForPatternEngine } from '../validate/patterns.js';
 import type { LogRecord } from './contents.js';
 import { chooseCopy } from './copy-identity.js';
@@ -25,6 +24,7 @@ import {
   type StoredProject,
 } from './device-messages.js';
 import { waitForCurrentContract } from './current-contract.js';
+import { forgetUser, userOf, WITHOUT_LOGIN } from './device-user.js';
 import { Inbox } from './inbox.js';
 import { SharedConnection } from './shared-connection.js';
 import { isRefusedSelection, isSameSelection } from './shared-selection.js';
@@ -33,6 +33,7 @@ import { Windows } from './windows.js';
 import type { Channel, DevicePlatform } from './device-platform.js';
 
 export { followStoredAssets } from './stored-assets.js';
+export { forgetUser, userOf };
 
 /** Milliseconds after which the project is opened without the device. */
 const OPEN_TIMEOUT = 10_000;
@@ -45,9 +46,6 @@ const OTHER_SERVER = {
 };
 
 const DENIED_CODES = ['forbidden', 'not_found', 'invalid_link'];
-
-/** The server's names for clients without a login. Their copy is open to all users of the browser. */
-const WITHOUT_LOGIN = ['local', 'anonymous'];
 
 /**
  * Opens this user's copy of the project. Returns undefined if the browser offers no worker. Rejects with StoreError if
@@ -101,16 +99,6 @@ function listenToWorker(port: DeviceWorkerPort, inbox: Inbox<FromDeviceWorker>):
       inbox.add({ type: 'storage', storage: 'memory' });
     };
   });
-}
-
-/** Empty without a login. Pages cannot read cookies and API keys, so the server is asked about those. */
-export async function userOf(device: OpenOptions['device'], http: Http): Promise<string> {
-  const user =
-    typeof device === 'object'
-      ? device.user
-      : ((await subjectOf(await http.token())) ??
-        (await http.request('GET', '/me', (response) => response.json() as Promise<Identity>)).user);
-  return !user || WITHOUT_LOGIN.includes(user) ? '' : user;
 }
 
 /** A copy that the worker has read. */
@@ -216,7 +204,10 @@ export class Device implements RowSource, Journal {
 
   /** Whether the copy may be used with a connection of this user (SPEC B5). */
   accepts({ user = '' }: Identity): boolean {
-    return user === this.copy.user || WITHOUT_LOGIN.includes(user);
+    if (user === this.copy.user || WITHOUT_LOGIN.includes(user)) return true;
+    // The server's key file may have changed, and give the same login another user now.
+    forgetUser(this.copy.user);
+    return false;
   }
 
   /** The stored project with all commits; undefined if there is none that can be used. */

@@ -33,7 +33,8 @@ export class NewRow implements Rows {
       if (leaf.kinds.size === 1 && leaf.kinds.has('boolean')) this.put(leaf.column.split('.'), false);
     // A rule such as `"write": {"author": "$user"}` allows only rows that name the user.
     for (const test of rules?.[table.name]?.write[0] ?? [])
-      if ('in' in test && test.in.length === 1 && test.in[0] === user) this.put(test.column.split('.'), user!);
+      if ('in' in test && test.in.length === 1 && String(test.in[0]) === user)
+        this.put(test.column.split('.'), test.in[0]!);
   }
 
   get table(): Table {

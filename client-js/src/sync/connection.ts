@@ -25,7 +25,7 @@ import {
 import type { Outbox } from './outbox.js';
 import type { Platform } from './platform.js';
 import { PushSender } from './push-sender.js';
-import { expiryOf } from './token.js';
+import { timeLeft } from './token.js';
 import type { Transport } from './transport.js';
 
 /** What `hello` says about the rows that the store has. */
@@ -70,6 +70,8 @@ const MAX_PONG_TIMEOUT_MS = 40_000;
 /** If a timer fires later than this, the page was asleep or busy, and the silence says nothing about the server. */
 const TIMER_SLACK_MS = 500;
 const RENEW_MARGIN_MS = 30_000;
+/** The least pause between calls of the token function. The server accepts a token for 30 s after it expires. */
+const RENEW_PAUSE_MS = 10_000;
 /** Timers are limited to 31 bits. */
 const MAX_TIMER_MS = 86_400_000;
 
@@ -336,25 +338,21 @@ export class ServerConnection {
     });
   }
 
-  private renewLater(token: string | undefined): void {
-    const expiry = expiryOf(token);
-    if (expiry === undefined || !this.http.canRenewToken) return;
-    const wait = expiry - this.platform.timers.now() - RENEW_MARGIN_MS;
-    // With a wrong local clock, every token may look expired. The server ends the session when the token really
-    // expires.
-    if (wait < RENEW_MARGIN_MS) return;
+  private renewLater(token: string | undefined, isNew = false): void {
+    const left = timeLeft(token, this.platform.timers.now(), isNew);
+    if (left === undefined || !this.http.canRenewToken) return;
+    const wait = Math.max(left - RENEW_MARGIN_MS, RENEW_PAUSE_MS);
     if (wait > MAX_TIMER_MS) this.timers.set('renew', MAX_TIMER_MS, () => this.renewLater(token));
-    else this.timers.set('renew', wait, () => void this.renew());
+    else this.timers.set('renew', wait, () => void this.renew(token));
   }
 
-  /** If this fails, the server ends the session in time, and the next connection asks for a new token. */
-  private async renew(): Promise<void> {
-    try {
-      const token = await this.http.token();
-      if (token !== undefined && this.sendMessage({ type: 'auth', token })) this.renewLater(token);
-    } catch (error) {
-      report(error);
-    }
+  /** The libraries of login services return the same token until shortly before it expires, so this keeps asking. */
+  private async renew(current: string | undefined): Promise<void> {
+    const { transport } = this;
+    const token = await this.http.token().catch((error) => void report(error));
+    if (this.transport !== transport) return;
+    if (token && token !== current && this.sendMessage({ type: 'auth', token })) this.renewLater(token, true);
+    else this.timers.set('renew', RENEW_PAUSE_MS, () => void this.renew(current));
   }
 
   private send(text: string): void {

@@ -1,6 +1,7 @@
 /** Authentication tokens: how to get one, and when it expires. */
 import type { OpenOptions } from '../api.js';
-import { isLink, userOfLink, withVisitor } from './link-token.js';
+import { fromBase64 } from '../capture/base64.js';
+import { isLink, withVisitor } from './link-token.js';
 import { within } from './timeouts.js';
 import type { Timers } from './timers.js';
 
@@ -10,23 +11,33 @@ import type { Timers } from './timers.js';
  */
 const TOKEN_TIMEOUT_MS = 20_000;
 
-/** Expiry time of a JWT in milliseconds since 1970; undefined if it has none or is not a JWT. */
-export function expiryOf(token: string | undefined): number | undefined {
-  const { exp } = claimsOf(token);
-  return typeof exp === 'number' ? exp * 1000 : undefined;
+/**
+ * Milliseconds until a JWT expires; undefined for other tokens. The local clock may be wrong, so the result is at most
+ * the token's lifetime. A token that `isNew` has all of its lifetime left if it looks expired.
+ */
+export function timeLeft(token: string | undefined, now: number, isNew: boolean): number | undefined {
+  const { exp, iat } = segmentOf(token, 1);
+  if (typeof exp !== 'number') return undefined;
+  const left = exp * 1000 - now;
+  if (typeof iat !== 'number') return left;
+  const lifetime = (exp - iat) * 1000;
+  return isNew && left <= 0 ? lifetime : Math.min(left, lifetime);
 }
 
-/** The user of a JWT or a link; undefined if only the server can tell. */
-export async function subjectOf(token: string | undefined): Promise<string | undefined> {
-  if (isLink(token)) return userOfLink(token);
-  const { sub } = claimsOf(token);
-  return typeof sub === 'string' ? sub : undefined;
+/** The subject of a JWT, and an id that tells it from the same subject of other services. Undefined for other tokens. */
+export function loginOf(token: string | undefined): { id: string; subject: string } | undefined {
+  const { iss, sub } = segmentOf(token, 1);
+  if (typeof sub !== 'string' && !Number.isSafeInteger(sub)) return undefined;
+  return { id: JSON.stringify([iss ?? segmentOf(token, 0).kid, sub]), subject: String(sub) };
 }
 
-function claimsOf(token = ''): { exp?: unknown; sub?: unknown } {
-  if (isLink(token)) return {};
+/** The header (0) or the claims (1) of a JWT; empty for other tokens. */
+function segmentOf(token: string | undefined, index: 0 | 1): Record<string, unknown> {
+  if (token === undefined || isLink(token)) return {};
   try {
-    return JSON.parse(atob(token.split('.')[1]!.replaceAll('-', '+').replaceAll('_', '/'))) as object;
+    const base64 = token.split('.')[index]!.replaceAll('-', '+').replaceAll('_', '/');
+    const bytes = fromBase64(base64.padEnd(4 * Math.ceil(base64.length / 4), '='));
+    return { ...JSON.parse(new TextDecoder().decode(bytes)) };
   } catch {
     return {};
   }

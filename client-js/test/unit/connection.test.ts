@@ -276,6 +276,35 @@ describe('the link', () => {
     expect(store.status.connection).toBe('online');
   });
 
+  it.each([
+    ['lasts a minute', { seconds: 60 }],
+    ['lasts five seconds', { seconds: 5 }],
+    ['is cached until it expires', { seconds: 60, isCached: true }],
+    ['cannot be fetched at first', { seconds: 60, outage: 45 }],
+    ['comes from a clock that is ahead', { seconds: 60, skew: 7200 }],
+    ['comes from a clock that is behind', { seconds: 60, skew: -7200 }],
+  ])('renews a token that %s (S15)', async (_, service) => {
+    const { seconds, isCached, outage, skew } = { isCached: false, outage: 0, skew: 0, ...service };
+    const server = createServer();
+    const now = (): number => server.clock.time / 1000 + skew;
+    const start = now();
+    let iat = start;
+    const token = (): string => {
+      if (now() > start + 1 && now() < start + outage) return '';
+      if (!isCached || now() >= iat + seconds) iat = now();
+      return `h.${btoa(JSON.stringify({ iat, exp: iat + seconds }))}.s`;
+    };
+    await connectStore(server, { token });
+    while (now() < start + 200) {
+      await server.clock.advance(5_000);
+      await waitForIdle();
+      const sent = server.received.flatMap((message) => ('token' in message ? [String(message.token)] : []));
+      expect(JSON.parse(atob(sent.at(-1)!.split('.')[1]!)).exp + 15).toBeGreaterThan(now());
+      expect(new Set(sent).size).toBe(sent.length);
+    }
+    expect(hellos(server)).toHaveLength(1);
+  });
+
   it('reconnects after its session ended, because the user may have a new cookie', async () => {
     const server = createServer();
     const store = await connectStore(server);

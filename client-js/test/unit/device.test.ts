@@ -1,4 +1,4 @@
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Store } from '../../src/api.js';
 import type { DeviceWorkerPort } from '../../src/device/device-messages.js';
 import { decodeRecords, encodeRecords } from '../../src/device/records.js';
@@ -130,6 +130,23 @@ describe('a project on the device', () => {
       expect(store.get(X)).toBe(5);
       await kill();
     }
+  });
+
+  it.each(['1001', 1001, 'józef'])('belongs to the user that the server makes of the subject %j (B5)', async (sub) => {
+    const items = new Map<string, string>();
+    vi.stubGlobal('localStorage', { getItem: items.get.bind(items), setItem: items.set.bind(items) });
+    onTestFinished(() => void vi.unstubAllGlobals());
+    const env = new DeviceScenario();
+    const open = (iss: string): Promise<Window> =>
+      env.open({ device: true, token: `.${Buffer.from(JSON.stringify({ iss, sub })).toString('base64url')}.` });
+    env.server.welcomeOverrides = { user: `google:${sub}` };
+    const first = await open('google');
+    await env.goOffline();
+    first.store.set(X, 5);
+    await env.settle();
+    await first.kill();
+    await expect(open('another service')).rejects.toMatchObject({ code: 'unreachable' });
+    expect((await open('google')).store.get(X)).toBe(5);
   });
 
   it.each([{}, { token: 'an API key' }])(

@@ -1,19 +1,25 @@
-"""`sharelite token`: create access tokens and the key file that signs them."""
+"""`sharelite token`: create and explain access tokens, and create the key file that signs them."""
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import json
 import os
 import secrets
+import sys
+import time
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
 import click
+from click.core import ParameterSource
 
 from ...access.auth import is_valid_user
-from ...access.tokens import Grants, issue, load_keys
+from ...access.claims import TokenRefused
+from ...access.roles import read_claim, role_text
+from ...access.tokens import Grants, Keyring, issue, load_keys
 from ...common.names import is_project_id, is_workspace_name
 from ..options import Duration, RoleOrRules, parameters_option, role_from_options
 
@@ -24,7 +30,8 @@ from ..options import Duration, RoleOrRules, parameters_option, role_from_option
 )
 @click.option("--kid", help="The key that signs the token. Required if the file has several.")
 @click.option("--create", is_flag=True, help="Create the key file with a new secret if it does not exist.")
-@click.option("--user", required=True, help="The id of the user.")
+@click.option("--explain", metavar="TOKEN", help="Show what this token grants, or why it is refused. - reads stdin.")
+@click.option("--user", help="The id of the user. Required to create a token.")
 @click.option("--name", help="The name that other users see.")
 @click.option("--admin", is_flag=True, help="Make the user an operator, who can do everything in all workspaces.")
 @click.option("--workspace", "workspaces", multiple=True, help="Grant the role in this workspace; repeatable.")
@@ -41,7 +48,8 @@ def token(
     path: Path,
     kid: str | None,
     create: bool,
-    user: str,
+    explain: str | None,
+    user: str | None,
     name: str | None,
     admin: bool,
     workspaces: tuple[str, ...],
@@ -50,7 +58,7 @@ def token(
     parameters: dict[str, Any],
     expires: int,
 ) -> None:
-    """Create an access token for a user and print it.
+    """Create an access token for a user and print it, or explain a token.
 
     \b
     Examples:
@@ -58,6 +66,7 @@ def token(
       sharelite token --key keys.json --user bob --name 'Bob Li' --workspace acme --expires 30m
       sharelite token --key keys.json --user eva --project $PLAN --role contractor --set layers=L3
       sharelite token --key keys.json --user gus --project $PLAN --role '{"wall": {"read": true}}'
+      sharelite token --key keys.json --explain $TOKEN
 
     \b
     Without --admin, --workspace and --project, the token opens the projects of which the user is a member.
@@ -69,9 +78,18 @@ def token(
                 {"kid": "ci", "alg": "EdDSA", "public": "-----BEGIN PUBLIC KEY-----..."},
                 {"alg": "RS256", "jwks": "https://login.example/.well-known/jwks.json"}]}
     To sign tokens with an EdDSA key, give "private" instead of "public". audience and issuer are optional.
-    A key set (jwks) can have a "prefix" for its users, which several key sets need, and "admin": true if
-    its tokens may name operators.
+    An entry can have a "prefix" for its users, which several providers need, and "admin": true if a
+    provider's tokens may name operators. The guide "Identity providers" lists all members.
     """
+    if explain is not None:
+        context = click.get_current_context()
+        given = {each for each in context.params if context.get_parameter_source(each) is ParameterSource.COMMANDLINE}
+        if given - {"path", "explain"}:
+            raise click.UsageError("--explain takes no other option than --key")
+        _explain(load_keys(path), sys.stdin.read() if explain == "-" else explain)
+        return
+    if user is None:
+        raise click.UsageError("Missing option '--user'.")
     if create and not path.exists():
         secret = base64.urlsafe_b64encode(secrets.token_bytes(32)).decode()
         with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as file:
@@ -85,7 +103,30 @@ def token(
         raise click.UsageError(f"--kid: choose one of {', '.join(keys) or 'none: no key in this file can sign tokens'}")
     if not is_valid_user(user):
         raise click.UsageError(f"--user: {user!r} is empty, too long or reserved; choose another id")
+    if admin and not keys[kid].entry.can_name_operators:
+        raise click.UsageError(f'--admin: the key {kid!r} needs "admin": true to name operators')
     click.echo(issue(keys[kid], kid, user, _grants(admin, workspaces, projects, role, parameters), expires, name))
+
+
+def _explain(keys: Keyring, token: str) -> None:
+    try:
+        identity, entry, ignored = asyncio.run(keys.verify(token.strip().removeprefix("Bearer ")))
+    except TokenRefused as refused:
+        raise click.ClickException(f"the token is refused: {refused.reason}") from None
+    click.echo(f"verified by: {entry}")
+    click.echo(f"user: {identity.user}" + (f" ({identity.name})" if identity.name else ""))
+    click.echo(time.strftime("expires: %Y-%m-%d %H:%M:%S UTC", time.gmtime(identity.expires)))
+    if identity.admin:
+        click.echo("operator: owns all workspaces")
+    for kind, grants in (("workspace", identity.workspaces), ("project", identity.projects)):
+        for target, role in grants.items():
+            click.echo(f"{kind} {target}: {role_text(read_claim(role))}")
+    if entry.organizations is not None and not identity.workspaces:
+        click.echo(f"no workspace comes from the claim `{entry.organizations.claim}`")
+    if not (identity.admin or identity.workspaces or identity.projects):
+        click.echo("no grants: the token opens the projects of which the user is a member")
+    for reason in ignored:
+        click.echo(f"ignored: {reason}")
 
 
 def _grants(

@@ -11,9 +11,11 @@ fail or run long.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Mapping
 from typing import Any, NamedTuple
 
+from ...common.json_values import SAFE_INTEGER
 from ...common.model import Value
 from ..canonical_json import InvalidValue
 from ..contract_column import Column
@@ -25,6 +27,8 @@ READABLE = "$readable"
 MAX_CLAUSES = 16
 MAX_TERMS = 16
 Parameters = Mapping[str, Any]
+#: Only one spelling of each number, because "042" is another user than "42".
+is_integer_id = re.compile("0|-?[1-9][0-9]{0,18}").fullmatch
 
 
 class Term(NamedTuple):
@@ -108,7 +112,7 @@ def compare(column: Column, value: Any, parameters: Parameters | None) -> OneOf 
     texts are constants, as they are in the value of a parameter. Raises InvalidValue for invalid constants."""
     if parameters is not None and (name := parameter_name(value)) is not None:
         try:
-            return _compare_parameter(column, parameters.get(name, []))
+            return _compare_parameter(column, _parameter(column, name, parameters))
         except InvalidValue:
             return OneOf(column.name, frozenset())
     if isinstance(value, dict):
@@ -127,6 +131,16 @@ def compare(column: Column, value: Any, parameters: Parameters | None) -> OneOf 
     return OneOf(column.name, frozenset(cells))
 
 
+def _parameter(column: Column, name: str, parameters: Parameters) -> Any:
+    """The id of a user is a text, which a numeric property holds as a number."""
+    value = parameters.get(name, [])
+    is_number = name == "user" and isinstance(value, str) and is_integer_id(value)
+    if is_number and column.form == "plain" and column.type != "TEXT":
+        if column.type == "INTEGER" or ("string" not in column.kinds and abs(int(value)) <= SAFE_INTEGER):
+            return int(value)
+    return value
+
+
 def _compare_parameter(column: Column, value: Any) -> OneOf | InRange:
     """A login easily writes null for "none", which must not grant all rows without a value."""
     if value is None or (isinstance(value, list) and None in value):
@@ -143,7 +157,7 @@ def _range(column: Column, limits: Mapping[str, Any], parameters: Parameters | N
             cells[side] = _limit(column, limit, parameters is not None)
             continue
         try:
-            cells[side] = _limit(column, parameters.get(name), False)
+            cells[side] = _limit(column, _parameter(column, name, parameters), False)
         except InvalidValue:
             return OneOf(column.name, frozenset())
     if len({isinstance(cell, str) for cell in cells.values()}) > 1:

@@ -24,7 +24,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from sharelite.access import tokens
 from sharelite.access.auth import Identity
-from sharelite.access.tokens import Grants, Keyring, KeysInvalid, issue, load_keys
+from sharelite.access.key_file import KeysInvalid
+from sharelite.access.tokens import Grants, Keyring, issue, load_keys
 from sharelite.common.errors import TokenTooLarge, Unauthenticated
 from sharelite.common.model import GrantedRole
 
@@ -159,7 +160,9 @@ def test_a_withdrawn_key_is_trusted_for_minutes_and_without_the_key_set_for_an_h
         ("valid tomorrow", {"nbf": int(time.time()) + 86_400}),
         ("for another audience", {"aud": "another service"}),
         ("no user", {"sub": None}),
-        ("a user that is a number", {"sub": 7}),
+        ("a user that is a fraction", {"sub": 7.5}),
+        ("a user that is a boolean", {"sub": True}),
+        ("exp in milliseconds", {"exp": int(time.time() * 1000)}),
         ("a user with a line break", {"sub": "ada\nbob"}),
         ("the name of those without a token", {"sub": "anonymous"}),
         ("the user of a link", {"sub": "visitor:1"}),
@@ -195,8 +198,8 @@ def forged(rsa: RSAPrivateKey) -> dict[str, str]:
         "kid is SQL": signed({}, {"kid": "' UNION SELECT 'x"}),
         "kid is an address": signed({}, {"kid": "http://127.0.0.1:9/k"}),
         "kid of the key set": signed({}, {"kid": "r1"}),
-        "brings its own key": signed({}, {"jwk": {"kty": "oct", "k": HS256["secret"]}}),
-        "names its own key set": signed({}, {"jku": "http://127.0.0.1:9/jwks"}),
+        "brings its own key": signed({}, {"jwk": {"kty": "oct", "k": "ZmZm" * 11}}, b"f" * 33),
+        "names its own key set": signed({}, {"jku": "http://127.0.0.1:9/jwks"}, b"f" * 32),
         "critical extension": signed({}, {"crit": ["exp"]}),
         "a claim twice": jwt.api_jws.PyJWS().encode(twins.encode(), SECRET, headers={"kid": "main"}),
         "alg twice": raw('{"alg":"none","alg":"HS256","kid":"main"}', claims),
@@ -243,7 +246,7 @@ def test_a_token_that_was_accepted_is_rejected_once_it_expires(
     ring = keyring(tmp_path, HS256)
     token = signed({"exp": int(time.time()) - 1})
     assert identify(ring, token) is identify(ring, token)
-    for module in ("auth", "tokens"):
+    for module in ("auth", "claims"):
         monkeypatch.setattr(f"sharelite.access.{module}.LEEWAY_SECONDS", 0)
     with pytest.raises(Unauthenticated):
         identify(ring, token)
@@ -340,16 +343,23 @@ def test_the_users_of_several_providers_differ(tmp_path: Path, rsa: RSAPrivateKe
     assert identify(keyring(tmp_path, one, other), signed({}, {"kid": "r1"}, rsa, "RS256")).user == "a:ada"
     for prefix in ("", "a:", "a:b"):
         with pytest.raises(KeysInvalid, match="give each a `prefix`"):
-            keyring(tmp_path, one, {**other, "prefix": prefix})
+            keyring(tmp_path, one, {**other, "jwks": "other.json", "prefix": prefix})
 
 
 @pytest.mark.parametrize(
     ("entry", "message"),
     [
         ({"kid": "k", "alg": "HS256", "secret": "c2hvcnQ"}, "32 bytes"),
-        ({"kid": "k", "alg": "none"}, "HS256 or EdDSA"),
-        ({"kid": "k", "alg": "HS256"}, "'secret' is missing"),
-        ({"alg": "HS256", "secret": HS256["secret"]}, "'kid' is missing"),
+        (HS256 | {"alg": "none"}, "one of HS256"),
+        ({"kid": "k", "alg": "HS256"}, "exactly one of `secret`"),
+        (HS256 | {"jwks": "login.json"}, "exactly one of `secret`"),
+        (HS256 | {"secret": "a secret that is not encoded! " * 4}, "base64url"),
+        (HS256 | {"audiance": "app"}, r"unknown field `audiance` - at `\$.keys\[0\]`"),
+        (HS256 | {"admin": "false"}, r"keys\[0\].admin"),
+        (HS256 | {"prefix": "visitor:"}, "reserved"),
+        ({**HS256, "organizations": {"claim": "org", "roles": {"a": "owner"}}}, "`role_claim` with `roles`"),
+        ({"alg": "HS256", "secret": HS256["secret"]}, "`kid` is missing"),
+        ({"kid": "k", "alg": "RS256", "jwks": "login.json"}, "remove `kid`"),
         ({"alg": "HS256", "jwks": "login.json"}, "RS256"),
         ({"alg": "RS256", "jwks": "http://login.example/jwks"}, "https"),
         ({"kid": "k", "alg": "EdDSA", "public": "no key"}, "keys.json"),
@@ -411,3 +421,80 @@ def test_a_known_key_does_not_wait_for_a_slow_identity_provider(
         started = time.monotonic()
         assert identify(ring, token).user == "ada"
         assert time.monotonic() - started < tokens.DOWNLOAD_SECONDS / 2
+
+
+def test_unknown_and_repeated_members_of_the_key_file_are_refused(tmp_path: Path) -> None:  # P41
+    with pytest.raises(KeysInvalid, match="unknown field `prefix`"):
+        keyring(tmp_path, prefix="a:")
+    (tmp_path / "keys.json").write_text('{"keys": [], "keys": []}')
+    with pytest.raises(KeysInvalid, match="'keys' occurs twice"):
+        load_keys(tmp_path / "keys.json")
+
+
+def test_the_users_of_services_with_shared_secrets_differ(tmp_path: Path) -> None:  # P41
+    prefixes = {"main": "", "staff": "staff:", "next": "staff:", "shop": "shop:"}
+    ring = keyring(tmp_path, *[HS256 | {"kid": kid, "prefix": prefix} for kid, prefix in prefixes.items()])
+    users = [identify(ring, signed({"sub": 1001, "admin": True}, {"kid": kid})) for kid in prefixes]
+    assert [each.user for each in users] == ["1001", "staff:1001", "staff:1001", "shop:1001"]
+    assert [each.admin for each in users] == [True, False, False, False]
+    assert not identify(keyring(tmp_path, {**HS256, "admin": False}), signed({"admin": True})).admin
+
+
+def test_unusable_keys_of_a_key_set_are_skipped(tmp_path: Path, rsa: RSAPrivateKey) -> None:  # P16
+    (good,) = jwks(rsa)["keys"]
+    odd = [None, {}, {"kty": "AKP", "kid": "r1"}, {"kty": "EC", "kid": "r1"}, good | {"n": 7}, good | {"key_ops": 1}]
+    encrypting = [good | {"kid": "e", "use": "enc"}, good | {"kid": "e", "key_ops": ["encrypt"]}]
+    (tmp_path / "login.json").write_text(json.dumps({"keys": [*odd, *encrypting, good], "more": 1}))
+    ring = keyring(tmp_path, HS256, {"alg": "RS256", "jwks": "login.json"})
+    assert identify(ring, signed({}, {"kid": "r1", "jku": "https://a.example"}, rsa, "RS256")).user == "ada"
+    assert identify(ring, jwt.encode({"sub": "no kid", "exp": time.time() + 60}, rsa, "RS256")).user == "no kid"
+    with pytest.raises(Unauthenticated):
+        identify(ring, signed({}, {"kid": "e"}, rsa, "RS256"))
+
+
+@pytest.mark.parametrize(
+    ("claims", "logged"),
+    [
+        ({"workspaces": '{"acme": "editor"}', "projects": []}, None),
+        ({"workspaces": {"acme": "editor", "org_2AbC": "editor"}}, "org_2AbC"),
+        ({"workspaces": {"acme": "editor", "other": None}}, "other"),
+        ({"projects": ["a"]}, "projects"),
+        ({"projects": {PLAN: 1}}, PLAN),
+        ({"admin": "yes"}, "admin"),
+    ],
+)
+def test_an_odd_claim_of_a_provider_leaves_the_other_grants(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, claims: dict[str, Any], logged: str | None
+) -> None:  # P40
+    caplog.set_level("INFO")
+    ada = identify(keyring(tmp_path, HS256 | {"prefix": "a:"}), signed({"workspaces": {"acme": "editor"}} | claims))
+    assert (ada.workspaces, ada.projects, ada.admin) == ({"acme": "editor"}, {}, False)
+    assert logged in caplog.text if logged else not caplog.text
+
+
+def test_a_malformed_restriction_is_not_ignored(tmp_path: Path) -> None:  # P30
+    claims = {"workspaces": {"acme": "reader"}, "projects": {PLAN: {"rol": "guest"}}}
+    with pytest.raises(Unauthenticated):
+        identify(keyring(tmp_path, HS256 | {"prefix": "a:"}), signed(claims))
+
+
+def test_the_log_says_why_tokens_are_refused_but_cannot_be_flooded(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, rsa: RSAPrivateKey
+) -> None:  # P11, P40
+    caplog.set_level("INFO")
+    ring = keyring(tmp_path, HS256, {"alg": "RS256", "jwks": "missing.json"}, audience="app", issuer="login")
+    usual = {"aud": "app", "iss": "login"}
+    wrong = {
+        "`aud` is 'account'": signed(usual | {"aud": "account", "azp": "app", "client_id": "app"}),
+        "`iss` is 'login/'": signed(usual | {"iss": "login/"}),
+        "has expired": signed({**usual, "exp": 1}),
+        "`kid` 'other'": signed(usual, {"kid": "other"}),
+        "cannot be loaded": signed(usual, {"kid": "r1"}, rsa, "RS256"),
+        "signature does not match": signed(usual, key=b"f" * 32),
+        "not a signed JWT": "an-opaque-secret",
+    }
+    for reason, token in [*wrong.items(), *[("", signed(usual, {"kid": str(number)})) for number in range(50)]]:
+        with pytest.raises(Unauthenticated):
+            identify(ring, token)
+        assert reason in caplog.messages[-1] and token not in caplog.text
+    assert caplog.text.count("token refused") == tokens.LOGGED_PER_MINUTE

@@ -167,3 +167,14 @@ def test_a_typo_in_a_condition_is_reported_once() -> None:  # P29
     with pytest.raises(ContractInvalid) as raised:
         Contract.parse({"properties": SITE["properties"], "x-access": {"r": {"element": {"read": {"layr": "a"}}}}})
     assert [each.pointer for each in raised.value.errors] == ["/x-access/r/element/read/layr"]
+
+
+@pytest.mark.parametrize("type", ["integer", "number"])
+@pytest.mark.parametrize("rule", ["$user", ["$user"], {"min": "$user", "max": "$user"}])
+def test_a_numeric_property_matches_the_user_with_exactly_that_id(type: str, rule: Any) -> None:  # P26
+    note = {"type": "object", "required": ["id"], "properties": {"id": {"type": "string"}, "author": {"type": type}}}
+    contract = Contract.parse({"type": "object", "properties": {"note": {"type": "array", "items": note}}})
+    role = read_claim({"role": {"note": {"read": {"author": rule}}}})
+    stored: list[tuple[str, Row]] = [("note", {"id": "own", "author": 42}), ("note", {"id": "other", "author": 43})]
+    for user in ("42", "042", "+42", "42.0", "4_2", "ada", "9" * 19, None):
+        assert keys(bind_scope(contract, role, user, None), "note", stored=stored) == (["own"] if user == "42" else [])
