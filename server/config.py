@@ -157,7 +157,7 @@ class WebhookPolicy(Struct, frozen=True):
     quiet_seconds: float = 2.0
     max_lag_seconds: float = 10.0
     #: Time for one request, from resolving the host to the status of the response.
-    timeout_seconds: float = 10.0
+    timeout_seconds: float = 15.0
     #: The pause before a retry doubles from a second up to this.
     max_backoff_seconds: float = 600.0
 

@@ -217,12 +217,16 @@ CONTRACT: dict[str, Any] = {
                     "last_failure": {"type": "integer"},
                     "problem": {"type": "string"},
                     "dropped": {"type": "integer"},
+                    "paused_until": {"type": "integer"},
                 },
             },
         },
         "webhook_event": {
             "type": "array",
-            "x-sql": {"key": ["webhook", "id"], "index": [["webhook", "number"], ["webhook", "project", "number"]]},
+            "x-sql": {
+                "key": ["webhook", "id"],
+                "index": [["webhook", "number"], ["webhook", "project", "number"], ["webhook", "due", "number"]],
+            },
             "items": {
                 "type": "object",
                 "required": ["webhook", "id", "number", "project", "body"],
@@ -232,6 +236,8 @@ CONTRACT: dict[str, Any] = {
                     "number": {"type": "integer"},
                     "project": {"type": "string"},
                     "body": {"type": "string"},
+                    "failures": {"type": "integer"},
+                    "due": {"type": "integer"},
                 },
             },
         },

@@ -1,18 +1,28 @@
-"""Sends the queued events of each webhook, and retries them until the receiver accepts them."""
+"""Sends the queued events of each webhook, and retries them until the receiver accepts them.
+
+Each event has its own backoff. The whole webhook pauses if its receiver is overloaded, down or gone, as Standard
+Webhooks recommends under "Deliverability and reliability".
+"""
 
 from __future__ import annotations
 
 import asyncio
+import logging
+import random
 from collections.abc import Collection
+from http import HTTPStatus
 
 from ..catalog.catalog import Catalog
+from ..catalog.catalog_records import now
 from ..catalog.log_follower import LogFollower, Schedule
-from ..common.errors import ShareliteError, Unavailable
+from ..common.errors import Unavailable
 from ..common.names import DEFAULT_WORKSPACE
 from ..config import WebhookPolicy
-from .webhook_queues import WebhookQueues
-from .webhook_registry import WebhookRegistry
-from .webhook_sender import WebhookSender
+from .webhook_queues import QueuedEvent, WebhookQueues
+from .webhook_registry import DISABLED, WebhookRegistry
+from .webhook_sender import DeliveryResult, WebhookSender
+
+logger = logging.getLogger(__name__)
 
 #: Requests that one webhook gets at the same time, each for another project.
 REQUESTS_PER_WEBHOOK = 4
@@ -21,15 +31,17 @@ REQUESTS_PER_WEBHOOK = 4
 CONCURRENT_WEBHOOKS = 256
 #: Stands for all webhooks that had events before this node became the leader.
 BACKLOG = "*"
-
-
-class DeliveryFailed(ShareliteError):
-    def __init__(self, problem: str) -> None:
-        self.message = problem
+#: Statuses that describe the receiver, not the event. None: there was no response.
+OVERLOADED = (None, 429, 502, 503, 504)
+#: The longest pause of a whole webhook that its receiver has not asked for. It is short, because the receiver may fail
+#: only for some events.
+MAX_PAUSE_SECONDS = 10.0
+#: A retry waits up to this much longer, so that events that failed together spread out.
+JITTER = 0.2
 
 
 class WebhookDelivery(LogFollower):
-    """Follows the queues of webhooks instead of the logs of projects, so each webhook has its own turn and backoff."""
+    """Follows the queues of webhooks instead of the logs of projects, so each webhook has its own turn."""
 
     subject = "webhook"
 
@@ -70,13 +82,40 @@ class WebhookDelivery(LogFollower):
         if webhook is None or not events:
             return None
         self._catalog.slots.require_workspace(webhook.workspace)
+        if webhook.paused_until == DISABLED:
+            return None
+        time = now()
+        if (start := max(webhook.paused_until or 0, min(event.due for event in events))) > time:
+            return (start - time) / 1000
+        events = [event for event in events if event.due <= time]
         results = await asyncio.gather(*[self._sender.send(webhook, event.id, event.body) for event in events])
         accepted = [event.id for event, result in zip(events, results, strict=True) if result.ok]
-        problem = next((result.problem for result in results if not result.ok), None)
-        await self._queues.record_attempt(id, accepted, problem)
-        if problem is not None and not accepted:
-            raise DeliveryFailed(problem)
+        failed = [(event, result) for event, result in zip(events, results, strict=True) if not result.ok]
+        problem = paused_until = None
+        if failed:
+            paused_until, problem = max(
+                (self._paused_until(event, result, bool(accepted)), result.problem) for event, result in failed
+            )
+            logger.warning("webhook %s: delivery failed: %s", id, problem)
+        retries = [self._retry(event, result) for event, result in failed]
+        await self._queues.record_attempt(id, accepted, retries, problem, paused_until)
         return 0.0
+
+    def _retry(self, event: QueuedEvent, result: DeliveryResult) -> QueuedEvent:
+        backoff = self._schedule.backoff(event.failures + 1) * random.uniform(1, 1 + JITTER)
+        seconds = max(backoff, result.retry_after or 0)
+        return event._replace(failures=event.failures + 1, due=now() + round(1000 * seconds))
+
+    def _paused_until(self, event: QueuedEvent, result: DeliveryResult, has_accepted_others: bool) -> int:
+        """When the webhook continues after this failure."""
+        if result.status == HTTPStatus.GONE:
+            return DISABLED
+        if result.status in OVERLOADED:
+            backoff = self._schedule.backoff(1 if has_accepted_others else event.failures + 1)
+            seconds = max(min(backoff, MAX_PAUSE_SECONDS), result.retry_after or 0)
+        else:  # a full queue of refused events must not keep the catalog busy
+            seconds = self._schedule.backoff(1) if event.failures and not has_accepted_others else 0
+        return now() + round(1000 * seconds)
 
     async def _wake_all(self) -> None:
         for workspace in self._registry.workspaces():

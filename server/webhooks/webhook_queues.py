@@ -15,18 +15,24 @@ from .webhook_registry import WEBHOOK_USER, WebhookRecord, WebhookRegistry
 LENGTH = "SELECT count(*), coalesce(max(number), 0) FROM webhook_event WHERE webhook=?"
 OLDEST = "SELECT id FROM webhook_event WHERE webhook=? ORDER BY number LIMIT ?"
 NEWEST_OF_PROJECT = "SELECT id, body FROM webhook_event WHERE webhook=? AND project=? ORDER BY number DESC LIMIT 2"
-#: SQLite takes `id` and `body` from the row with the minimum. Only the front of a long queue is searched.
-FIRST_OF_EACH_PROJECT = """
-SELECT id, body, min(number) FROM (SELECT * FROM webhook_event WHERE webhook=? ORDER BY number LIMIT 500)
-GROUP BY project ORDER BY 3 LIMIT ?
-"""
+#: Events that wait for no other event of their project. `due` is null until an attempt has failed.
+UNBLOCKED = """
+SELECT id, body, coalesce(failures, 0), coalesce(due, 0) FROM webhook_event AS event WHERE webhook=?1 AND NOT EXISTS (
+  SELECT 1 FROM webhook_event WHERE webhook=?1 AND project=event.project AND number < event.number
+)"""
+UNTRIED = f"{UNBLOCKED} AND due IS NULL ORDER BY number LIMIT ?2"
+FAILED = f"{UNBLOCKED} AND due >= 0 ORDER BY due, number LIMIT ?2"
 #: Events that one mutation discards. Deleting a full queue at once would hold up the catalog for two seconds.
 DISCARDED_EVENTS = 100
 
 
 class QueuedEvent(NamedTuple):
+    """`due`: the time of the next attempt, in milliseconds since 1970."""
+
     id: str
     body: str
+    failures: int = 0
+    due: int = 0
 
 
 class WebhookQueues:
@@ -38,15 +44,19 @@ class WebhookQueues:
         self._registry = registry
         self._max_length = max_length
         self._last_number = 0
-        #: Called with the id of a webhook that has new events.
+        #: Called with the id of a webhook that has events to send.
         self.on_append: list[Callable[[str], None]] = []
 
     async def length(self, webhook: str) -> int:
         return int((await self._query(LENGTH, webhook))[0][0])
 
     async def next_events(self, webhook: str, limit: int) -> list[QueuedEvent]:
-        """The oldest events that wait for no other event of their project."""
-        return [QueuedEvent(id, body) for id, body, _ in await self._query(FIRST_OF_EACH_PROJECT, webhook, limit)]
+        """The events to send next, some of which may not be due yet. Retries and new events cannot starve each
+        other."""
+        failed = [QueuedEvent(*row) for row in await self._query(FAILED, webhook, limit)]
+        untried = [QueuedEvent(*row) for row in await self._query(UNTRIED, webhook, limit)]
+        ahead = 1 if failed and failed[0].due <= now() else 0
+        return [*failed[:ahead], *untried, *failed[ahead:]][:limit]
 
     async def append(self, webhook: str, events: Sequence[WebhookEvent]) -> None:
         """Queue events of the catalog. A move waits for those from before the slot was given up."""
@@ -64,14 +74,34 @@ class WebhookQueues:
         event = summary.event(webhook.workspace, project, epoch, at)
         await self._append(webhook.id, [event], [] if earlier is None else [newest[0].id])
 
-    async def record_attempt(self, webhook: str, accepted: Sequence[str], problem: str | None) -> None:
-        """Remove the events that the receiver has accepted. `problem`: why it has not accepted the others."""
-        state: dict[str, Any] = {"problem": problem}
+    async def record_attempt(
+        self,
+        webhook: str,
+        accepted: Sequence[str],
+        retries: Sequence[QueuedEvent],
+        problem: str | None,
+        paused_until: int | None,
+    ) -> None:
+        """Remove the events that the receiver has accepted, and schedule the others. `problem`: why they failed."""
+        state: dict[str, Any] = {"paused_until": paused_until}
+        if problem is not None or all(
+            id in accepted for id, *_ in await self._query(FAILED, webhook, len(accepted) + 1)
+        ):
+            state["problem"] = problem
         if accepted:
             state["last_success"] = now()
         if problem is not None:
             state["last_failure"] = now()
-        await self._write(webhook, [Operation("u", "webhook", (webhook,), state), *_removals(webhook, accepted)])
+        operations = [Operation("u", "webhook", (webhook,), state), *_removals(webhook, accepted)]
+        for id, _, failures, due in retries:
+            operations.append(Operation("u", "webhook_event", (webhook, id), {"failures": failures, "due": due}))
+        await self._write(webhook, operations)
+
+    async def resume(self, webhook: str) -> None:
+        """End the pause of a webhook."""
+        await self._write(webhook, [Operation("u", "webhook", (webhook,), {"paused_until": None})])
+        for listener in self.on_append:
+            listener(webhook)
 
     async def shorten(self, webhook: str) -> bool:
         """Discard some events before a webhook is removed. Returns False if the rest can go with it."""

@@ -13,6 +13,7 @@ from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import now
 from ..catalog.catalog_rows import CACHED_ROWS, row_operation, to_record
 from ..catalog.workspace_registry import workspace_operation
+from ..common.json_values import SAFE_INTEGER
 from ..common.model import Change, Operation
 from ..common.names import new_project_id
 from ..project.project import Project
@@ -23,11 +24,14 @@ WEBHOOK_USER = "webhooks"
 SECRET_PREFIX = "whsec_"
 #: The key of the only row of `webhook_catalog_cursor`.
 CATALOG_KEY = "catalog"
+#: `paused_until` of a webhook that waits for a successful test event.
+DISABLED = SAFE_INTEGER
 
 
 class WebhookRecord(Struct, frozen=True):
-    """`events`: their types, separated by spaces. Times are milliseconds since 1970. `problem`: why the latest attempt
-    failed. `dropped`: events that were discarded because the queue was full."""
+    """`events`: their types, separated by spaces. Times are milliseconds since 1970. `problem`: why a pending event
+    failed. `dropped`: events that were discarded because the queue was full. `paused_until`: no event is sent before
+    this time."""
 
     id: str
     workspace: str
@@ -40,6 +44,7 @@ class WebhookRecord(Struct, frozen=True):
     last_failure: int | None = None
     problem: str | None = None
     dropped: int = 0
+    paused_until: int | None = None
 
     def subscribes_to(self, type: EventType) -> bool:
         return type in self.events.split()

@@ -13,7 +13,9 @@ import ssl
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from email.utils import mktime_tz, parsedate_tz
 from functools import cache
+from http import HTTPStatus
 
 import certifi
 import h11
@@ -30,14 +32,17 @@ MAX_RESPONSE_BYTES = 64 * 1024
 MAX_ADDRESSES = 3
 #: Look-ups cannot be cancelled, so they have threads of their own, which start on demand.
 RESOLVER_THREADS = 256
+MAX_RETRY_AFTER_SECONDS = 3600
 
 
-class DeliveryResult(Struct, frozen=True):
-    """`status`: of the receiver's response, if there was one. `problem`: null if it has accepted the event."""
+class DeliveryResult(Struct, frozen=True, omit_defaults=True):
+    """`status`: of the receiver's response, if there was one. `problem`: null if it has accepted the event.
+    `retry_after`: the seconds that it has asked to wait."""
 
     ok: bool
     status: int | None
     problem: str | None
+    retry_after: float | None = None
 
 
 class AddressNotAllowed(Exception):
@@ -66,7 +71,7 @@ class WebhookSender:
         try:
             async with asyncio.timeout(self._seconds):
                 addresses = await self._resolve(webhook.workspace, receiver.host)
-                status = await self._post(receiver, addresses, signature, body.encode())
+                response = await self._post(receiver, addresses, signature, body.encode())
         except AddressNotAllowed:
             problem = f"{receiver.host} {NOT_ALLOWED}"
         except TimeoutError:
@@ -78,14 +83,12 @@ class WebhookSender:
         except h11.RemoteProtocolError:
             problem = "the receiver sent no valid HTTP response, or its headers are too long"
         else:
-            if 200 <= status < 300:
-                return DeliveryResult(True, status, None)
-            advice = "redirects are not followed, so use the final URL" if status // 100 == 3 else "expected 200 to 299"
-            return DeliveryResult(False, status, f"the receiver responded with the status {status}; {advice}")
+            return _result(response)
         return DeliveryResult(False, None, problem)
 
-    async def _post(self, receiver: Receiver, addresses: list[str], signature: dict[str, str], content: bytes) -> int:
-        """Returns the status of the response."""
+    async def _post(
+        self, receiver: Receiver, addresses: list[str], signature: dict[str, str], content: bytes
+    ) -> h11.Response:
         headers = {
             "host": receiver.authority,
             "user-agent": "Sharelite",
@@ -110,7 +113,7 @@ class WebhookSender:
                     await asyncio.sleep(0)  # buffered data arrives without a pause
                 elif not isinstance(event, h11.InformationalResponse):
                     raise h11.RemoteProtocolError("no final response")
-            return event.status_code
+            return event
         finally:
             writer.transport.abort()
 
@@ -144,6 +147,28 @@ def signature_headers(secret: str, id: str, body: str) -> dict[str, str]:
     key = base64.b64decode(secret.removeprefix(SECRET_PREFIX))
     signature = base64.b64encode(hmac.digest(key, f"{id}.{timestamp}.{body}".encode(), "sha256")).decode()
     return {"webhook-id": id, "webhook-timestamp": timestamp, "webhook-signature": f"v1,{signature}"}
+
+
+def _result(response: h11.Response) -> DeliveryResult:
+    status = response.status_code
+    if 200 <= status < 300:
+        return DeliveryResult(True, status, None)
+    if status == HTTPStatus.GONE:
+        advice = "this disables the webhook until it accepts a test event"
+    else:
+        advice = "redirects are not followed, so use the final URL" if status // 100 == 3 else "expected 200 to 299"
+    retry_after = _retry_after(dict(response.headers).get(b"retry-after", b"").decode("latin-1"))
+    return DeliveryResult(False, status, f"the receiver responded with the status {status}; {advice}", retry_after)
+
+
+def _retry_after(header: str) -> float | None:
+    """Seconds or a date (RFC 9110 section 10.2.3); None for anything else."""
+    if header.isdecimal():
+        return min(float(header), MAX_RETRY_AFTER_SECONDS)
+    with suppress(ValueError, OverflowError, IndexError):
+        if (date := parsedate_tz(header)) is not None:
+            return min(max(mktime_tz(date) - time.time(), 0), MAX_RETRY_AFTER_SECONDS)
+    return None
 
 
 def _addresses_of(host: str) -> list[str]:

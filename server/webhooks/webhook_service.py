@@ -82,14 +82,17 @@ class WebhookService:
         return any([await self._queues.shorten(webhook.id) for webhook in self._registry.of_workspace(workspace)])
 
     async def test(self, workspace: str, id: str, by: str) -> DeliveryResult:
-        """Send `webhook.test` once, past the queue. Raises NotFound, RateLimited."""
+        """Send `webhook.test` once, past the queue. Success ends a pause. Raises NotFound, RateLimited."""
         webhook = self._find(workspace, id)
         if workspace in self._testing:
             raise RateLimited("test events at the same time", self._policy.timeout_seconds)
         self._testing.add(workspace)
         try:
             body = encode_body("webhook.test", now(), {"workspace": workspace, "by": by})
-            return await self._sender.send(webhook, "msg_" + secrets.token_hex(16), body)
+            result = await self._sender.send(webhook, "msg_" + secrets.token_hex(16), body)
+            if result.ok and webhook.paused_until is not None:
+                await self._queues.resume(id)
+            return result
         finally:
             self._testing.remove(workspace)
 

@@ -1,4 +1,4 @@
-"""Webhooks of one server (SPEC F4 to F8)."""
+"""Webhooks of one server (SPEC F4 to F10)."""
 
 from __future__ import annotations
 
@@ -120,6 +120,38 @@ def test_a_receiver_that_is_down_gets_everything_later_with_the_same_ids(
     wait_for(lambda: receiver.state(server.http)["pending"] == 0)
     state = receiver.state(server.http)
     assert state["problem"] is None and state["last_failure"] <= state["last_success"]
+
+
+def test_refused_events_wait_and_hold_up_no_other_project(
+    server: ServerThread, receiver: WebhookReceiver, workspace: str
+) -> None:  # F9
+    receiver.script.extend([b"HTTP/1.1 500 Error\r\nretry-after: 3600\r\n\r\n"] * 5)
+    receiver.subscribe(server.http, workspace)
+    for _ in range(5):
+        retitle(server, create(server, workspace), "Waits")
+    wait_for(lambda: len(receiver.attempts) == 5)
+
+    receiver.wait_for(create(server, workspace), "project.created")
+
+    wait_for(lambda: receiver.state(server.http)["pending"] == 10)
+    assert len(receiver.attempts) == 6 and "500" in receiver.state(server.http)["problem"]
+
+
+@pytest.mark.parametrize("response", [b"410 Gone", b"429 Slow down\r\nretry-after: 3600"])
+def test_a_receiver_can_pause_its_webhook_until_a_test_event(
+    server: ServerThread, receiver: WebhookReceiver, workspace: str, response: bytes
+) -> None:  # F10
+    receiver.script.append(b"HTTP/1.1 %s\r\n\r\n" % response)
+    receiver.subscribe(server.http, workspace)
+    create(server, workspace)
+    wait_for(lambda: receiver.state(server.http)["problem"])
+    later = create(server, workspace)
+    wait_for(lambda: receiver.state(server.http)["pending"] == 2)
+
+    assert server.http.post(f"{receiver.webhook}/test").json()["ok"]
+
+    receiver.wait_for(later, "project.created")
+    assert receiver.attempts[1].event["type"] == "webhook.test"
 
 
 def test_a_hanging_receiver_delays_no_other(

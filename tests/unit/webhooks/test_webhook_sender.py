@@ -139,3 +139,19 @@ def test_the_certificate_must_be_for_the_host_in_the_url(tmp_path: Path, monkeyp
         named, other = send(receiver, f"https://localhost:{receiver.port}", f"https://127.0.0.1:{receiver.port}")
 
     assert named.ok and "is not trusted" in str(other.problem)
+
+
+def test_retry_after_is_a_limited_number_of_seconds_or_a_date() -> None:  # F10
+    seconds = {
+        b"7": 7,
+        b"9" * 5000: 3600,
+        b"Fri, 31 Dec 1999 23:59:59 GMT": 0,
+        b"Thu, 31 Dec 2099 23:59:59 GMT": 3600,
+        b"Thu, 31 Dec 99999 23:59:59 GMT": None,
+        b"nan": None,
+        b"-1": None,
+    }
+    with webhook_receiver() as receiver:
+        receiver.script.extend(b"HTTP/1.1 503 Busy\r\nRetry-After: %s\r\n\r\n" % header for header in seconds)
+        results = send(receiver, *[receiver.url] * len(seconds))
+    assert [result.retry_after for result in results] == list(seconds.values())
