@@ -1,4 +1,4 @@
-"""Alembic support. The SQLAlchemy dialect imports this module only if Alembic is loaded."""
+"""Alembic support. The SQLAlchemy dialect imports this module only if Alembic is installed."""
 
 from __future__ import annotations
 

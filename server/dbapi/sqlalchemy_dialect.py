@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
+from importlib.util import find_spec
 from typing import Any, cast
 from urllib.parse import quote
 
@@ -57,7 +58,7 @@ class ShareliteDialect(_SQLite):  # type: ignore[misc]
     def __init__(self, begin: str = "deferred", **options: Any) -> None:
         super().__init__(**options)
         self.mode = validate_mode(begin)
-        if "alembic.ddl" in sys.modules:
+        if find_spec("alembic") is not None:  # a program may import it only after it has created its engine
             from . import alembic_impl  # noqa: F401  importing it registers the dialect with Alembic
 
     @classmethod

@@ -240,3 +240,12 @@ def test_the_driver_works_without_sqlalchemy() -> None:  # D1
     code = "import sys, sharelite; sharelite.connect; print(*{name.split('.')[0] for name in sys.modules})"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
     assert {"sqlalchemy", "alembic"} & set(loaded) == set()
+
+
+@pytest.mark.slow
+def test_alembic_can_be_imported_after_the_engine_is_created() -> None:  # D8
+    code = (
+        "import sqlalchemy; engine = sqlalchemy.create_engine('sharelite://localhost/acme/Plan');"
+        "from alembic.migration import MigrationContext; MigrationContext.configure(dialect=engine.dialect)"
+    )
+    subprocess.run([sys.executable, "-c", code], check=True)

@@ -326,7 +326,7 @@ def test_pages_of_allowed_origins_can_write_and_connect(site: ServerThread) -> N
     preflight = site.http.options("/v1/contracts/x", headers=asks)
     assert preflight.status_code == 204 and "PUT" in preflight.headers["access-control-allow-methods"]
     allowed = preflight.headers["access-control-allow-headers"].split(", ")
-    assert {"authorization", "sharelite-at-least", "sharelite-level"} <= set(allowed)
+    assert allowed == ["authorization", "*"], "also those of tracing tools, such as traceparent"
     with connect(site.address(site.project()), origin=Origin("https://app.example")):
         pass
 

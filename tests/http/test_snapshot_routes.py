@@ -174,7 +174,7 @@ def test_snapshots_can_be_read_from_any_origin(server: ServerThread, project: st
     preflight = httpx.options(
         server.url + url, headers={**request_headers, "access-control-request-headers": "range, if-match"}
     )
-    assert {"range", "if-match"} <= set(preflight.headers["access-control-allow-headers"].split(", "))
+    assert "*" in preflight.headers["access-control-allow-headers"].split(", ")
     closed = httpx.get(f"{server.url}/v1/projects/{project}/snapshot", headers={"origin": "https://viewer.example"})
     assert "access-control-allow-origin" not in closed.headers
 

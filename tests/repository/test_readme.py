@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
+import httpx
 import pytest
 from click.testing import CliRunner
 from websockets.sync.client import connect
@@ -151,7 +152,10 @@ def test_the_documented_nginx_proxies_files_and_websockets(server: RunningServer
     load = [sys.executable, "-m", "sharelite", "import", str(large), "--url"]
     with documented_proxy(location, server.url, tmp_path / "nginx") as proxy:
         subprocess.run([*load, proxy], check=True, timeout=60)
-        address = f"{proxy.replace('http', 'ws')}/v1/projects/{server.create('live', 'todo')}/live"
+        project = f"{proxy}/v1/projects/{server.create('live', 'todo')}"
+        only = json.dumps({"todo": {"title": ["墙" * 100] * 26}}, ensure_ascii=False)
+        assert httpx.get(f"{project}/db", params={"only": only}, timeout=60).status_code == 200
+        address = f"{project.replace('http', 'ws')}/live"
         with connect(address) as socket:
             socket.send(json.dumps({"type": "hello", "protocol": 1, "client": "a" * 32, "cursor": None}))
             assert json.loads(socket.recv(60))["type"] == "welcome"

@@ -42,7 +42,7 @@ PLAIN = """
 {user} daemon off; worker_processes 1; pid {folder}/pid; error_log {folder}/error.log;
 events {{ worker_connections 64; }}
 http {{
-  access_log off; gzip on; gzip_types *; large_client_header_buffers 4 32k;
+  access_log off; gzip on; gzip_types *;
   client_body_temp_path {folder}/body; proxy_temp_path {folder}/proxy; fastcgi_temp_path {folder}/f;
   uwsgi_temp_path {folder}/u; scgi_temp_path {folder}/s;
   server {{
@@ -63,7 +63,7 @@ def caching_proxy(upstream: str, folder: Path) -> AbstractContextManager[str]:
 
 def plain_proxy(upstream: str, folder: Path) -> AbstractContextManager[str]:
     """A proxy without a cache for the duration of the `with`. Yields its address."""
-    return _running(PLAIN, upstream, folder)
+    return _running(PLAIN.replace(LOCATION, f"{LOCATION} large_client_header_buffers 4 32k;"), upstream, folder)
 
 
 def documented_proxy(location: str, upstream: str, folder: Path) -> AbstractContextManager[str]:

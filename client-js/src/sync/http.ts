@@ -23,6 +23,9 @@ const FAILOVER_TIMEOUT_MS = 10_000;
 /** SQLite's limit for a database in memory (SQLITE_MEMDB_DEFAULT_MAXSIZE). */
 const MAX_FILE_BYTES = 2 ** 30;
 
+/** The server's limit. A proxy may refuse a much longer URL first, with a response that other origins cannot read. */
+const MAX_SELECTION_BYTES = 8 * 1024;
+
 /** The workspace of names and requests that do not give one. */
 export const DEFAULT_WORKSPACE = 'default';
 
@@ -80,6 +83,10 @@ export class Http {
   /** Loads the database with the user's scope. The file contains its version; the header only repeats it. */
   async file(project: string, selection?: RowSelection): Promise<ProjectFile> {
     const text = selection === undefined ? undefined : textOf(selection);
+    if (new TextEncoder().encode(text).length > MAX_SELECTION_BYTES) {
+      const advice = 'select by a property that groups rows';
+      throw new StoreError('bad_request', `only: has more than ${MAX_SELECTION_BYTES} bytes; ${advice}`);
+    }
     // A copy, because the application may change its object.
     const only = text === undefined ? undefined : (JSON.parse(text) as RowSelection);
     return this.request(
@@ -235,6 +242,8 @@ export async function readError(response: Response, what: string): Promise<Store
     const { code, message, errors } = readRejection(error);
     return new StoreError(code, message, errors, version);
   } catch {
+    if (response.status === 414 || response.status === 431)
+      return new StoreError('too_large', 'a proxy refused the long URL or headers; raise its limit to 32 KiB');
     return new StoreError('unreachable', `${what}: the server answered ${response.status}`);
   }
 }

@@ -133,3 +133,15 @@ it('a project that is too large is not downloaded, and the error names `only` (S
   ).rejects.toMatchObject({ code: 'project_too_large', message: expect.stringMatching(/3072 MiB.*`only`/) });
   expect(cancel).toHaveBeenCalled();
 });
+
+it.each([
+  [8000, 'too_large'],
+  [9000, 'bad_request'],
+])('a selection of %i bytes that a proxy refuses is not reported as an unreachable server', async (bytes, code) => {
+  const { platform } = new FakeServer(engine, ROLE_VECTORS.contract);
+  const opening = openStoreOn(
+    { url: 'http://fake', project: PROJECT, engine: engine.name, only: { layer: { id: 'x'.repeat(bytes) } } },
+    { ...platform, fetch: async () => new Response('<html>', { status: 414 }) },
+  );
+  await expect(opening).rejects.toMatchObject({ code });
+});

@@ -34,11 +34,8 @@ SAFE_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
 METHODS = SAFE_METHODS | {"POST", "PUT", "PATCH", "DELETE"}
 PREFLIGHT_HEADERS = [
     (b"access-control-allow-methods", b"GET, HEAD, POST, PUT, PATCH, DELETE"),
-    (
-        b"access-control-allow-headers",
-        b"authorization, content-type, if-match, if-none-match, if-range, last-event-id, range, sharelite-at-least, "
-        b"sharelite-level, x-request-id",
-    ),
+    # Tracing tools and gateways add headers of their own. The wildcard does not cover Authorization (Fetch standard).
+    (b"access-control-allow-headers", b"authorization, *"),
     (b"access-control-max-age", b"600"),
 ]
 #: Requests that take longer, and those that fail, are logged at level INFO; all others at level DEBUG.

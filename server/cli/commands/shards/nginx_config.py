@@ -53,6 +53,7 @@ server {
     large_client_header_buffers 4 32k;
     proxy_http_version 1.1;
     proxy_buffering off;
+    proxy_buffer_size 8k;
     proxy_connect_timeout 2s;
     # A router can get the body only if nginx has kept it.
     proxy_request_buffering on;
