@@ -9,7 +9,7 @@
  *   `scene` , `scene/title`        a singleton and one of its properties (singletons have no key segment)
  * Key segments are percent-encoded (encodeURIComponent). The parts of a composite key are joined with `,`.
  */
-import type { InputAt, ItemAt, PathOf, Registered, RowSelection, Tag, ValueAt } from './typed.js';
+import type { InputAt, ItemAt, PathOf, Registered, RowInputAt, RowSelection, Tag, ValueAt } from './typed.js';
 import type { Json, Tree, Value, WireChange, Key } from './values.js';
 
 export type {
@@ -19,6 +19,7 @@ export type {
   Register,
   Registered,
   RowCondition,
+  RowInputAt,
   RowSelection,
   Tag,
   ValueAt,
@@ -174,8 +175,16 @@ export interface Sent {
  * A transaction: the argument of the function that you give to `transact`. Reads include earlier writes of the transaction.
  */
 export interface Transaction<P = Registered> {
-  /** Sets a property, merges a partial object into a row, or replaces a nested list. `null` resets to the default. */
+  /**
+   * Sets a property, merges a partial object into a row, or replaces a nested list. `null` resets to the default. Throws
+   * StoreError `not_found` if the row does not exist.
+   */
   set<K extends string>(path: PathOf<P, K>, value: InputAt<P, K>): void;
+  /**
+   * Like `set` for a row, but creates the row if it does not exist. If another user creates it first, the server merges
+   * these properties into their row. In a draft, a new row is an insert, which is listed in `lost` in that case.
+   */
+  upsert<K extends string>(path: PathOf<P, K>, value: RowInputAt<P, K>): void;
   /** Inserts a row with its nested lists and returns its path. The key is taken from the value. */
   insert<K extends string>(listPath: PathOf<P, K>, value: ItemAt<P, K>): string;
   /**
@@ -497,6 +506,8 @@ export interface Store<P = Registered> {
   transact(fn: (t: Transaction<P>) => void, options?: WriteOptions): Sent;
   /** Like `transact` with a single `set`. */
   set<K extends string>(path: PathOf<P, K>, value: InputAt<P, K>, options?: WriteOptions): Sent;
+  /** Like `transact` with a single `upsert`. */
+  upsert<K extends string>(path: PathOf<P, K>, value: RowInputAt<P, K>, options?: WriteOptions): Sent;
   /**
    * Whether the user may write at a path: set a property, add to a list or delete a row. Without a path: whether they
    * may write anything. False for places that are not in the contract. With a role of the contract, the answer depends

@@ -29,6 +29,9 @@ export type ValueAt<P, K extends string> = IsUntyped<P, K> extends true ? Tree :
 /** What may be written to a path: objects may be partial. */
 export type InputAt<P, K extends string> =
   IsUntyped<P, K> extends true ? Tree : Partly<Exclude<At<InputOf<P>, K>, undefined>>;
+/** What may be merged into the row at a path. */
+export type RowInputAt<P, K extends string> =
+  IsUntyped<P, K> extends true ? { [property: string]: Tree } : Exclude<InputAt<P, K>, Scalar | readonly unknown[]>;
 /** What may be inserted into a list. */
 export type ItemAt<P, K extends string> =
   IsUntyped<P, K> extends true

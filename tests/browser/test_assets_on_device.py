@@ -32,7 +32,7 @@ OPEN = """async (options) => {
   document.ondrop = async (event) => {
     event.preventDefault();
     const added = await assets.add(event.dataTransfer);
-    store.set('layer/house', { model: added.ref('house.gltf') });
+    store.upsert('layer/house', { model: added.ref('house.gltf') });
     window.added = added;
   };
 }"""
@@ -121,9 +121,9 @@ class Site:
     def stored_window(self, browser: BrowserContext, user: str) -> Page:
         """A window whose project can be opened without a network."""
         page = self.window(browser, user)
-        page.evaluate("store.set(`layer/${store.status.user}`, {}).confirmed")
+        page.evaluate("store.upsert(`layer/${store.status.user}`, {}).confirmed")
         with self.network.cut():
-            page.evaluate("void store.set(`layer/offline-${store.status.user}`, {})")
+            page.evaluate("void store.upsert(`layer/offline-${store.status.user}`, {})")
             wait_for(lambda: page.evaluate("copy().then(({ unsent }) => unsent.length)"))
         reconnect(page)
         return page

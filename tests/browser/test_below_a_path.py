@@ -22,7 +22,7 @@ OPEN = """async (project) => {
   const { openStore } = await import('./client/sharelite.js');
   const { openViewer } = await import('./client/viewer.js');
   const store = await openStore({ project });
-  await store.set('todo/a', { title: 'written' }).confirmed;
+  await store.upsert('todo/a', { title: 'written' }).confirmed;
   const viewer = await openViewer({ project, pollSeconds: 0 });
   const [row] = await viewer.query('SELECT title FROM todo');
   const joined = await viewer.join();

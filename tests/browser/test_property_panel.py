@@ -23,9 +23,9 @@ SIZE = "annotation/a/icon/size"
 RESET = """async () => {
   store.drafts.forEach((draft) => draft.cancel());
   await store.transact((t) => {
-    t.set('storey/s', { name: 'Ground floor' });
-    t.set('element/e', { name: 'Column', storey: 's' });
-    t.set('annotation/a', { name: 'Crack', element: null, icon: null });
+    t.upsert('storey/s', { name: 'Ground floor' });
+    t.upsert('element/e', { name: 'Column', storey: 's' });
+    t.upsert('annotation/a', { name: 'Crack', element: null, icon: null });
   }).confirmed;
   undo.clear();
 }"""

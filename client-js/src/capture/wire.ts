@@ -112,7 +112,7 @@ function encodeRow(cells: Row, types: ReadonlyMap<string, ColumnType>): Json {
   return encoded;
 }
 
-function decodeRow(json: unknown): Row {
+export function decodeRow(json: unknown): Row {
   if (!isObject(json)) throw new WireError('a row must be an object');
   return row(Object.entries(json).map(([column, value]) => [column, decodeValue(value)] as const));
 }

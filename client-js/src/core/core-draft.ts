@@ -20,6 +20,7 @@ import type {
   Row,
   TableInfo,
   TouchedRows,
+  Upsert,
 } from './core-types.js';
 
 /** An edit of a draft that does not apply to the current rows. It is tried again whenever they change. */
@@ -45,6 +46,7 @@ export interface CoreConflict extends Author {
 
 /** Used instead of a column if the row was inserted or deleted, or if it is unknown what changed. */
 const ALL = '*';
+const NOT_TRIED = new Error('not tried yet');
 
 export class CoreDraft {
   readonly net = new NetChanges();
@@ -293,10 +295,11 @@ export class CoreDraft {
  * Converts a change into one that is still to be applied. `saved`: if a row to be inserted exists, it is the same row;
  * otherwise it is another user's.
  */
-export function toUnapplied(change: Change, saved = false): UnappliedEdit {
+export function toUnapplied(change: Change | Upsert, saved = false): UnappliedEdit {
+  if (change[0] === 's') return { operation: change, error: NOT_TRIED, base: row() };
   const [op, table, key, now] = change;
   const operation: Operation = op === 'd' ? ['d', table, key] : [saved && op === 'i' ? 's' : op, table, key, now];
-  return { operation, error: new Error('not tried yet'), base: op === 'i' ? row() : change[4] };
+  return { operation, error: NOT_TRIED, base: op === 'i' ? row() : change[4] };
 }
 
 /** Splits a failed update or an invalid insert into its properties, which may apply separately, unless the row is gone. */

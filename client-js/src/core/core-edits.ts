@@ -12,7 +12,7 @@ import { type Failure, Operations } from './operations.js';
 import { References } from './references.js';
 import { difference, readRow, areConsistent } from './core-rows.js';
 import { touch } from './touched.js';
-import type { Change, Check, EditResult, Operation, Row, TableInfo, Writer } from './core-types.js';
+import type { Change, Check, EditResult, Operation, Row, TableInfo, Upsert, Writer } from './core-types.js';
 
 export class Edits {
   readonly capture: Capture;
@@ -26,8 +26,12 @@ export class Edits {
   /** Whether all references are deferred by the schema, so that no pragma is needed after BEGIN. */
   readonly deferred: boolean;
   private ranSql = false;
+  private upserts: Upsert[] = [];
   private readonly writer: Writer = {
-    apply: (operation) => this.operations.apply(operation),
+    apply: (operation) => {
+      this.operations.apply(operation);
+      if (operation[0] === 's') this.upserts.push(operation);
+    },
     applyAll: (operations) => this.applyAll(operations),
     sql: (sql, params) => this.sql(sql, params),
   };
@@ -46,11 +50,12 @@ export class Edits {
   /** If it throws, the caller rolls the savepoint back. */
   run(fn: (writer: Writer) => void, check?: Check): EditResult {
     this.ranSql = false;
+    this.upserts = [];
     fn(this.writer);
     const captured = this.verified(this.capture.drain());
     const changes = net(captured);
     this.references.check(changes);
-    const edited = { changes, touched: touch(new Map(), captured) };
+    const edited = { changes, touched: touch(new Map(), captured), upserts: this.upserts };
     check?.(edited);
     return edited;
   }
@@ -77,6 +82,7 @@ export class Edits {
     if (failed) this.db.run('ROLLBACK TO several');
     this.db.run('RELEASE several');
     if (failed) throw failed.error;
+    for (const operation of operations) if (operation[0] === 's') this.upserts.push(operation);
   }
 
   private sql(sql: string, params?: readonly Cell[]): Value[][] {

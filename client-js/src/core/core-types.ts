@@ -27,10 +27,13 @@ export type Change = ['i', string, Key, Row] | ['u', string, Key, Row, Row] | ['
 
 /**
  * A requested change. Every Change is also an Operation, whose old values are ignored. `i` (insert) fails if the key
- * exists, `u` (update) if it does not. `d` (delete) of a missing row has no effect. `s` (set) inserts the row or
+ * exists, `u` (update) if it does not. `d` (delete) of a missing row has no effect. `s` (upsert) inserts the row or
  * updates only these columns.
  */
-export type Operation = Change | ['u', string, Key, Row] | ['d', string, Key] | ['s', string, Key, Row];
+export type Operation = Change | ['u', string, Key, Row] | ['d', string, Key] | Upsert;
+
+/** `ifNew` applies only if the row is inserted. It is not sent, because the server takes it from the contract. */
+export type Upsert = ['s', table: string, key: Key, now: Row, ifNew?: Row];
 
 /** Translates an operation to the present names and types. Returns the same object if nothing differs. */
 export type Rename = <T extends Operation>(operation: T) => T;
@@ -67,6 +70,8 @@ export type TouchedRows = Map<string, Map<string, Set<string> | 'row'>>;
 export interface EditResult {
   changes: Change[];
   touched: TouchedRows;
+  /** The upserts that the edit has applied. `changes` has their effects. */
+  upserts?: readonly Upsert[];
 }
 
 /** The result of a rebase. */

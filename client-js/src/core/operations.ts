@@ -30,7 +30,7 @@ export class Operations {
       else if (op === 'i') this.insert(table, key, operation[3]);
       else if (op === 'u') this.update(table, key, operation[3], missing);
       else if (this.exists(table, key)) this.update(table, key, operation[3], missing);
-      else this.insert(table, key, operation[3]);
+      else this.insert(table, key, { ...operation[4], ...operation[3] });
     } catch (error) {
       throw toCannotApply(error, `${name} ${keyText(key)}`, name, key);
     }

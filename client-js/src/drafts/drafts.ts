@@ -16,7 +16,7 @@ import { pointerOf, storeLeaf } from '../contract/trees-to-rows.js';
 import { CannotApply } from '../core/core-errors.js';
 import { toUnapplied } from '../core/core-draft.js';
 import { pick } from '../core/net-changes.js';
-import type { Change, Check, DraftId, Operation, RebaseResult, TouchedRows } from '../core/core-types.js';
+import type { Change, Check, DraftId, Operation, RebaseResult, TouchedRows, Upsert } from '../core/core-types.js';
 import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
 import { withPaths } from '../paths/error-paths.js';
@@ -25,7 +25,7 @@ import { withinAny } from '../paths/within.js';
 import { Callbacks } from '../callbacks.js';
 import { LocalDraft, type DraftContent, type DraftOwner, type DraftState } from './draft.js';
 import type { LoadedProject } from '../store/loaded.js';
-import { idOf, type Rejected } from '../store/rejected.js';
+import { idOf, operationOf, type Rejected } from '../store/rejected.js';
 import type { Rights } from '../store/rights.js';
 import { closing } from '../sync/revision.js';
 import { asStoreError } from '../store/transaction.js';
@@ -67,7 +67,7 @@ export class Drafts implements DraftOwner {
   restore({ changes, contract }: DraftContent, into?: DraftId): DraftId {
     this.host.writing.mustBeWritable();
     const edits = changes
-      .map(decodeChange)
+      .map((change) => (change[0] === 's' ? (operationOf(change) as Upsert) : decodeChange(change)))
       .map(this.host.loaded.present(contract))
       .map((change) => toUnapplied(change));
     let id = 0;

@@ -17,7 +17,7 @@ import type {
   WriteOptions,
 } from '../api.js';
 import { tableOf } from '../contract/renames.js';
-import { StoreError } from '../errors.js';
+import { StoreError, invalid } from '../errors.js';
 import { keySegment } from '../paths/key.js';
 import { pluginHost } from '../store/plugin-host.js';
 import type { Names as TableNames } from '../typed.js';
@@ -91,7 +91,7 @@ export class StoreLite<P extends object = Record<string, Tree>, TAG extends stri
     return this.store.set(name, rest[0] as Tree, rest[1] as WriteOptions);
   }
 
-  /** Updates existing items and inserts new ones with one mutation that has only the differences. */
+  /** Updates items with one mutation that has only the differences. Throws StoreError if one does not exist. */
   setListById<K extends Names<P, true>>(
     name: K,
     items: InputAt<P, `${K}/${string}`> | readonly InputAt<P, `${K}/${string}`>[],
@@ -99,6 +99,16 @@ export class StoreLite<P extends object = Record<string, Tree>, TAG extends stri
   ): Sent {
     const all = (Array.isArray(items) ? items : [items]) as { [property: string]: Tree }[];
     return this.store.transact((t) => all.forEach((item) => this.setItem(t, name, item)), options);
+  }
+
+  /** Like `setListById`, but inserts the items that do not exist. */
+  upsertListById<K extends Names<P, true>>(
+    name: K,
+    items: InputAt<P, `${K}/${string}`> | readonly InputAt<P, `${K}/${string}`>[],
+    options?: Options<TAG>,
+  ): Sent {
+    const all = (Array.isArray(items) ? items : [items]) as { [property: string]: Tree }[];
+    return this.store.transact((t) => all.forEach((item) => this.upsertItem(t, name, item)), options);
   }
 
   /** Resets a property or the whole dictionary to the defaults. */
@@ -183,13 +193,24 @@ export class StoreLite<P extends object = Record<string, Tree>, TAG extends stri
   }
 
   private setItem(t: Transaction, name: string, item: { [property: string]: Tree }): void {
+    const path = this.pathOf(name, item);
+    if (path === undefined) throw invalid(`an item of ${name} has no key; upsertListById inserts new items`);
+    t.set(path, item);
+  }
+
+  private upsertItem(t: Transaction, name: string, item: { [property: string]: Tree }): void {
+    const path = this.pathOf(name, item);
+    if (path === undefined) t.insert(name, item);
+    else t.upsert(path, item);
+  }
+
+  private pathOf(name: string, item: { [property: string]: Tree }): string | undefined {
     const key = this.key(name).map((column) =>
       column
         .split('.')
         .reduce<Tree | undefined>((inner, part) => (inner as { [property: string]: Tree } | undefined)?.[part], item),
     );
-    if (key.includes(undefined)) return void t.insert(name, item);
-    t.set(itemPath(name, key as Id), item);
+    return key.includes(undefined) ? undefined : itemPath(name, key as Id);
   }
 
   private key(name: string): readonly string[] {

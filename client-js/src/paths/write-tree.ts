@@ -5,6 +5,7 @@ import { keyText, row } from '../capture/wire.js';
 import { SINGLETON, type Branch, type List, type Table } from '../contract/model.js';
 import { rowsSql } from '../contract/read-statements.js';
 import { isObject, pointerOf, spread, storeLeaf, type Mode, type RowWrite } from '../contract/trees-to-rows.js';
+import type { Row } from '../core/core-types.js';
 import { StoreError, invalid, notFound } from '../errors.js';
 import { arrange } from './order.js';
 import { maxOrderLength, orderIn, assignOrder, valueAt } from './list-position.js';
@@ -34,6 +35,24 @@ export function insertRow(to: Target, table: Table, parent: Key, value: Tree, or
   return key;
 }
 
+/** Merges an object into a row, or creates the row at the end of its list. */
+export function upsertPlace(to: Target, place: Place, value: Tree): void {
+  if (place.kind !== 'row') throw invalid(`${place.path} is not a row; use set`);
+  if (!isObject(value)) throw invalid(`${place.path}: a row must be an object`);
+  const { table, key } = place;
+  if (readRow(to.db, table, key) !== undefined) return setRow(to, table, key, value);
+  const write = spreadAt(table, key, table.root, withoutId(table, value), 'merge', '');
+  dropKey(table, key, write);
+  if (table.order !== undefined) assignOrder(to, table, key, write, undefined);
+  to.apply(['s', table.name, key, row(write.cells), newRowCells(table)]);
+  for (const [list, items] of write.lists) insertItems(to, list, key, items);
+}
+
+/** What a new row stores for the properties that are left out. */
+export function newRowCells(table: Table): Row {
+  return row([...spreadAt(table, [], table.root, {}, 'replace', '').cells].filter(([, cell]) => cell !== null));
+}
+
 function setLeaf(to: Target, place: LeafPlace, value: Tree): void {
   const { table, key, node } = place;
   const cell = withRowContext(table, key, () => storeLeaf(node, value, pointerOf(node.column)));
@@ -43,11 +62,9 @@ function setLeaf(to: Target, place: LeafPlace, value: Tree): void {
 }
 
 function setRow(to: Target, table: Table, key: Key, value: Tree): void {
-  const exists = readRow(to.db, table, key) !== undefined;
-  const write = spreadAt(table, key, table.root, withoutId(table, value), exists ? 'merge' : 'replace', '');
-  if (exists) return update(to, table, key, write);
-  if (value === null) throw notFound(`${table.name} has no row ${JSON.stringify(keyToJson(key))}`);
-  insert(to, table, key, write);
+  if (readRow(to.db, table, key) === undefined)
+    throw notFound(`${table.name} has no row ${JSON.stringify(keyToJson(key))}; insert or upsert creates one`);
+  update(to, table, key, spreadAt(table, key, table.root, withoutId(table, value), 'merge', ''));
 }
 
 function update(to: Target, table: Table, key: Key, write: RowWrite): void {

@@ -11,6 +11,7 @@ import type { Db, Engine } from '../engine/types.js';
 import { StoreError, attempt } from '../errors.js';
 import { readPlace } from '../paths/read-tree.js';
 import { Paths, type Place } from '../paths/place.js';
+import { newRowCells } from '../paths/write-tree.js';
 import type { FileScope } from '../sync/http.js';
 import { readCommits } from '../sync/server-messages.js';
 import { EditValidator } from '../validate/edit.js';
@@ -61,9 +62,13 @@ export class LoadedProject {
     return this.scope.signature === undefined ? undefined : this.scope.only;
   }
 
-  /** Translates operations that were written for the contract with this stamp. */
+  /** Translates operations that were written for the contract with this stamp, and completes upserts. */
   present(stamp = this.contract.stamp): Rename {
-    return (operation) => renamed(this.contract, operation, stamp);
+    return (operation) => {
+      const now = renamed(this.contract, operation, stamp);
+      const table = now[0] === 's' ? this.contract.tables.get(now[1]) : undefined;
+      return table ? ([...now.slice(0, 4), newRowCells(table)] as typeof now) : now;
+    };
   }
 
   /** Takes over the pending mutations, drafts and contracts of the page after a reload. */

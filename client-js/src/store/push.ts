@@ -1,7 +1,9 @@
 /** Encodes mutations for the server. */
 import type { Expectation, RowSelection, WriteOptions } from '../api.js';
+import { sameCell } from '../capture/capture.js';
 import { encodeChange, encodeKey, row, type Json } from '../capture/wire.js';
-import type { Change, TableInfo } from '../core/core-types.js';
+import type { Operation, TableInfo, Upsert } from '../core/core-types.js';
+import { idOf, pick } from '../core/net-changes.js';
 import { invalid } from '../errors.js';
 
 type Tables = ReadonlyMap<string, TableInfo>;
@@ -10,7 +12,7 @@ const MAX_TAG_LENGTH = 256;
 
 export function pushBody(
   contract: string,
-  changes: readonly Change[],
+  changes: readonly Operation[],
   tables: Tables,
   options: WriteOptions,
   only?: RowSelection,
@@ -26,6 +28,23 @@ export function pushBody(
   };
 }
 
+/** Replaces the inserts that upserts have caused, so that they also apply if the row exists by then. */
+export function withUpserts(operations: readonly Operation[], upserts: readonly Upsert[] = []): readonly Operation[] {
+  if (upserts.length === 0) return operations;
+  const byRow = new Map(upserts.map((upsert) => [idOf(upsert), upsert]));
+  return operations.map((operation) => {
+    const upsert = byRow.get(idOf(operation));
+    if (operation[0] !== 'i' || upsert === undefined) return operation;
+    const [, table, key, named, ifNew = row()] = upsert;
+    const now = operation[3];
+    // Later writes of the transaction may have set further columns.
+    const columns = Object.keys({ ...named, ...now, ...ifNew }).filter(
+      (column) => column in named || !sameCell(now[column] ?? null, ifNew[column] ?? null),
+    );
+    return ['s', table, key, pick(now, columns), ifNew];
+  });
+}
+
 export function validateOptions({ tag, missing }: WriteOptions): void {
   if (tag !== undefined && (typeof tag !== 'string' || tag.length > MAX_TAG_LENGTH))
     throw invalid(`a tag must be a text of at most ${MAX_TAG_LENGTH} characters`);
@@ -34,7 +53,7 @@ export function validateOptions({ tag, missing }: WriteOptions): void {
 }
 
 /** Old values are not sent. */
-function withoutOldValues(change: Change): Parameters<typeof encodeChange>[0] {
+function withoutOldValues(change: Operation): Operation {
   const [op, table, key, now] = change;
   return op === 'd' ? ['d', table, key] : [op, table, key, now];
 }

@@ -12,7 +12,15 @@ import type {
   Unsubscribe,
   WriteOptions,
 } from '../api.js';
-import { decodeChange, encodeChange, withoutOldValues, type Json, type WireChange } from '../capture/wire.js';
+import {
+  decodeChange,
+  decodeKey,
+  decodeRow,
+  encodeChange,
+  withoutOldValues,
+  type Json,
+  type WireChange,
+} from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
 import type { UnappliedEdit } from '../core/core-draft.js';
 import type { Operation, Rename, Writer } from '../core/core-types.js';
@@ -34,7 +42,7 @@ export interface RejectedHost {
   readonly localDrafts: { reopen(changes: WireChange[], contract: string | undefined, options: DraftOptions): Draft };
 }
 
-const CHANGES = { i: 'inserted', u: 'updated', d: 'deleted' } as const;
+const CHANGES = { i: 'inserted', s: 'inserted', u: 'updated', d: 'deleted' } as const;
 
 export class Rejected implements RejectedEdits {
   list: readonly RejectedEdit[] = [];
@@ -142,6 +150,7 @@ export function mutationOf(push: string): Mutation {
 
 /** Old values are not sent. */
 export function operationOf([op, table, key, now = null]: WireChange): Operation {
+  if (op === 's') return ['s', table, decodeKey(key), decodeRow(now)];
   return decodeChange([op, table, key, now, {}]);
 }
 

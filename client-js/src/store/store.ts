@@ -174,6 +174,10 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
     return this.transact((t) => t.set(path, value), options);
   }
 
+  upsert(path: string, value: { [property: string]: Tree }, options: WriteOptions = {}): Sent {
+    return this.transact((t) => t.upsert(path, value), options);
+  }
+
   canWrite(path?: string): boolean {
     if (this.closed) return false;
     if (path === undefined) return this.rights.any;

@@ -8,7 +8,7 @@ import { StoreError, invalid } from '../errors.js';
 import { keySegment } from '../paths/key.js';
 import type { Place } from '../paths/place.js';
 import type { Target } from '../paths/target.js';
-import { deletePlace, insertRow, setPlace, keyToJson } from '../paths/write-tree.js';
+import { deletePlace, insertRow, setPlace, upsertPlace, keyToJson } from '../paths/write-tree.js';
 import type { LoadedProject } from './loaded.js';
 import { query } from '../reactive/queries.js';
 
@@ -37,6 +37,11 @@ export class TransactionBody implements Transaction {
   set(path: string, value: Tree): void {
     this.lastOrders.clear();
     this.write(path, (to, place) => setPlace(to, place, value));
+  }
+
+  upsert(path: string, value: Tree): void {
+    this.lastOrders.clear();
+    this.write(path, (to, place) => upsertPlace(to, place, value));
   }
 
   insert(listPath: string, value: { [property: string]: Tree }): string {

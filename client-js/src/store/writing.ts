@@ -1,6 +1,6 @@
 /** The write path of the client. Every edit and every saved draft passes through `WritePath.write`, one at a time. */
 import type { Outcome, Sent, WriteOptions, MutationId } from '../api.js';
-import type { Change, Check, DraftId, EditResult, Writer } from '../core/core-types.js';
+import type { Change, Check, DraftId, EditResult, Upsert, Writer } from '../core/core-types.js';
 import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
 import { withPaths } from '../paths/error-paths.js';
@@ -10,7 +10,7 @@ import type { Platform } from '../sync/platform.js';
 import { textOf } from '../sync/text.js';
 import { Callbacks } from '../callbacks.js';
 import type { LoadedProject } from './loaded.js';
-import { pushBody, validateOptions } from './push.js';
+import { pushBody, validateOptions, withUpserts } from './push.js';
 import type { Rights } from './rights.js';
 import type { SharedRevision } from '../sync/revision.js';
 import { TransactionBody, asStoreError } from './transaction.js';
@@ -76,11 +76,14 @@ export class WritePath {
 
     // 1. Apply the edit in a savepoint. Validate and encode it there, so that an error still rolls it back.
     let body: string | undefined;
-    const validateAndEncode: Check = ({ changes, touched }) => {
+    let upserts: readonly Upsert[] | undefined;
+    const validateAndEncode: Check = (result) => {
+      const { changes, touched } = result;
+      upserts = result.upserts;
       const arranged = isDraft ? changes : (request.arrange?.(changes) ?? changes);
       this.validate({ changes: arranged, touched });
       if (arranged.length > 0 || options.expect?.length)
-        body = textOf(pushBody(contract.stamp, arranged, core.tables, options, selection));
+        body = textOf(pushBody(contract.stamp, withUpserts(arranged, upserts), core.tables, options, selection));
     };
     const edited = this.guarded(() =>
       isDraft
@@ -98,7 +101,7 @@ export class WritePath {
 
     // 2. Keep it until the server answers: the outbox stores and resends it, and the core reapplies it after each commit.
     const sent = this.outbox.add(body, origin === 'undo', isDraft ? request.revision : undefined);
-    core.addPending(sent.id, changes, { missing: options.missing, order: this.outbox.order });
+    core.addPending(sent.id, withUpserts(changes, upserts), { missing: options.missing, order: this.outbox.order });
 
     // 3. Send it.
     this.host.flush();

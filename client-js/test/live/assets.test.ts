@@ -101,7 +101,7 @@ describe('adding', () => {
     const [ada, other] = [await open(project), await open(project)];
     const release = holdPieces(ada, (url) => url.endsWith('/1'));
     const added = await ada.assets.add(new File([randomBytes(2 * PIECE)], 'scan.laz'));
-    await ada.store.set('layer/a', { model: added.ref() }).confirmed;
+    await ada.store.upsert('layer/a', { model: added.ref() }).confirmed;
     expect(ada.assets.status(added.ref())).toMatchObject({ state: 'local', url: expect.stringMatching(/^blob:/) });
     await expect.poll(() => ada.assets.uploads[0]?.progress, SOON).toBe(0.5);
     let seen = other.assets.status(added.ref());
@@ -116,7 +116,7 @@ describe('adding', () => {
     const undo = createUndoManager(store);
     const [first, second] = [await assets.add(new File(['1'], 'a.glb')), await assets.add(new File(['2'], 'a.glb'))];
     const shown = async (): Promise<string> => String(await download(assets.url(store.get('layer/a/model') as string)));
-    store.set('layer/a', { model: first.ref() });
+    store.upsert('layer/a', { model: first.ref() });
     const draft = store.draft('layer/a');
     draft.set('layer/a/model', second.ref());
     await Promise.all([first.uploaded, second.uploaded]);
@@ -290,7 +290,7 @@ describe('rights', () => {
     let seen = assets.status(added.ref());
     assets.subscribe(added.ref(), (status) => (seen = status));
     expect(seen).toMatchObject({ state: 'local', progress: 1, url: expect.stringMatching(/^blob:/) });
-    store.set('layer/a', { model: added.ref() });
+    store.upsert('layer/a', { model: added.ref() });
     await expect.poll(() => seen.state, SOON).toBe('ready');
     expect(String(await download(seen.url))).toBe('a');
   });
@@ -309,8 +309,8 @@ describe('rights', () => {
     const { store, assets } = await open(await newProject());
     const [old, current] = [await assets.add(new File(['1'], 'a.glb')), await assets.add(new File(['2'], 'a.glb'))];
     await Promise.all([old.uploaded, current.uploaded]);
-    for (const added of [old, current]) await store.set('layer/a', { model: added.ref() }).confirmed;
-    await store.set('layer/b', {}).confirmed;
+    for (const added of [old, current]) await store.upsert('layer/a', { model: added.ref() }).confirmed;
+    await store.upsert('layer/b', {}).confirmed;
     const options = { before: store.status.version, keepDays: 0 };
     expect((await assets.prune({ before: options.before })).removed).toEqual([]);
     expect((await assets.prune({ keepDays: 0 })).removed).toEqual([]);

@@ -202,7 +202,7 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
     const undo = createUndoManager(ada.store);
     ada.store.transact((t) => t.delete('note/n'));
     expect([ada.text.readOnly, ada.store.rejected.list]).toEqual([true, []]);
-    ada.store.set('note/n', {});
+    ada.store.upsert('note/n', {});
     ada.text.set('new');
     await expectText('new', ada, bob);
     while (undo.canUndo) expect(undo.undo().skipped).toEqual([]);

@@ -327,12 +327,12 @@ function trips(properties: object, name = 'trip', sql = {}): Record<string, unkn
 /** A page on a project with one trip, and a function that changes the contract and returns the project's version. */
 async function trip(
   name: string,
-  row: Tree,
+  row: Record<string, Tree>,
 ): Promise<{ user: User; store: Store; upgrade: (document?: object) => Promise<number> }> {
   await server.request('PUT', `/contracts/${name}`, trips(BEFORE));
   const user = await new User().open(server.url, await server.create(name, name));
   onTestFinished(() => user.store.close());
-  await user.store.set('trip/t', row).confirmed;
+  await user.store.upsert('trip/t', row).confirmed;
   const upgrade = async (document: object = trips(AFTER)): Promise<number> => {
     await server.request('PUT', `/contracts/${name}?lose_data=true`, document);
     return ((await server.request('GET', `/projects/name:${name}`)) as { version: number }).version;

@@ -59,6 +59,9 @@ store.set(`annotation/${id}/name`, null);
 store.set(`annotation/${id}`, { position: { lon: null } });
 // @ts-expect-error There is no such property in the object.
 store.set(`annotation/${id}`, { colour: 'red' });
+store.upsert(`annotation/${id}`, { position: { lon: 5 } });
+// @ts-expect-error: only rows can be upserted
+store.upsert(`annotation/${id}/locked`, true);
 // @ts-expect-error An item needs all of its required properties.
 store.set(`annotation/${id}/points`, [{ id: 'p1' }]);
 store.transact((t) => {

@@ -29,20 +29,20 @@ async function open(): Promise<Store> {
 
 it('checks patterns from the first edit on (S4)', async () => {
   const store = await open();
-  expect(() => store.set('item/a', { wait: 'P' })).toThrow(/does not have the format duration$/);
-  store.set('item/a', { wait: 'PT1H' });
+  expect(() => store.upsert('item/a', { wait: 'P' })).toThrow(/does not have the format duration$/);
+  store.upsert('item/a', { wait: 'PT1H' });
 });
 
 it('tells null from the default of a nullable property', async () => {
   const store = await open();
-  store.set('item/a', {});
-  store.set('item/b', { size: null });
+  store.upsert('item/a', {});
+  store.upsert('item/b', { size: null });
   expect([store.get('item/a/size'), store.get('item/b/size')]).toEqual([5, null]);
 });
 
 it('reads a nullable object as null until it has a value (C3)', async () => {
   const store = await open();
-  store.set('item/a', {});
+  store.upsert('item/a', {});
   expect([store.get('item/a/place'), store.get('item/a/place/lat')]).toEqual([null, undefined]);
   store.set('item/a/place/lon', 10);
   expect(store.get('item/a/place')).toEqual({ lon: 10, lat: 0 });
@@ -52,7 +52,7 @@ it('reads a nullable object as null until it has a value (C3)', async () => {
 
 it('tells subscribers when an object becomes null (C3)', async () => {
   const store = await open();
-  store.set('item/a', { place: { lon: 1 } });
+  store.upsert('item/a', { place: { lon: 1 } });
   const seen: unknown[] = [];
   for (const path of ['item', 'item/a', 'item/a/place'])
     store.subscribe(path, (value, { paths }) => seen.push([value, paths]));
@@ -69,7 +69,7 @@ it.each<[Tree, string]>([
   [{ type: 'marker', zoom: 2 }, '/zoom: nothing is allowed here'],
 ])('reports the errors of the alternative that %j names (M14)', async (row, message) => {
   const store = await open();
-  expect(() => store.set('part/a', row)).toThrow(`part ["a"]: ${message}`);
+  expect(() => store.upsert('part/a', row as Record<string, Tree>)).toThrow(`part ["a"]: ${message}`);
 });
 
 it('leaves patterns to the server while their engine is missing (S4)', async () => {

@@ -204,7 +204,7 @@ describe.each(ENGINES)('lists and conditions on $name', (engine) => {
       'Plan',
       5,
     ]);
-    lite.setListById('todo', [{ id: 1, title: 'One' }, { id: 2 }], { tag: 'scene' });
+    lite.upsertListById('todo', [{ id: 1, title: 'One' }, { id: 2 }], { tag: 'scene' });
     lite.setListById('todo', { id: 1, done: true });
     expect([
       lite.readList('todo').length,
@@ -214,15 +214,15 @@ describe.each(ENGINES)('lists and conditions on $name', (engine) => {
     lite.deleteDictionary('scene', 'title');
     lite.deleteListById('todo', [1, 2]);
     unsubscribe.forEach((one) => one());
-    lite.setListById('todo', { id: 3 });
+    lite.upsertListById('todo', { id: 3 });
     await waitForIdle();
     expect(await lite.rawRead('SELECT id FROM todo')).toEqual([{ id: 3 }]);
     expect(server.pushes.slice(1, 5).map((push) => push.changes)).toEqual([
       [['u', 'scene', [1], { title: 'Plan' }]],
       [['u', 'scene', [1], { 'grid.step': 5 }]],
       [
-        ['i', 'todo', [1], { title: 'One' }],
-        ['i', 'todo', [2], {}],
+        ['s', 'todo', [1], { title: 'One' }],
+        ['s', 'todo', [2], {}],
       ],
       [['u', 'todo', [1], { done: 1 }]],
     ]);

@@ -455,7 +455,7 @@ it('shows a read-only store that another class implements (G23)', async () => {
   await connect(
     contractWith({ ...SIGN, photo: { ...TEXT, format: 'asset' }, note: { ...TEXT, 'x-sql': { sharedText: 'plain' } } }),
   );
-  store.set('sign/a', { photo: `asset:${'0'.repeat(64)}/door.png`, note: 'Hello' });
+  store.upsert('sign/a', { photo: `asset:${'0'.repeat(64)}/door.png`, note: 'Hello' });
   await import('../../src/panel/file-input.js');
   const { contract, status, presence } = store;
   const reads = Object.fromEntries(

@@ -88,7 +88,7 @@ describe.each(ENGINES)('subscriptions on $name', (engine) => {
     ];
     server.append([], { kind: 'schema', contract, contract_hash: 'hash-2', steps });
     await waitForIdle();
-    store.set('board/b1', {});
+    store.upsert('board/b1', {});
     expect([colour.at(-1)![0], boards.at(-1)![0], rows.at(-1)]).toEqual(['red', [{ id: 'b1' }], ['board/b1']]);
   });
 

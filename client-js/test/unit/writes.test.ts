@@ -123,9 +123,9 @@ describe.each(ENGINES)('writing trees on $name', (engine) => {
     const { server, store } = await setUp();
     await store.transact((t) => t.delete('annotation/a1')).confirmed;
     expect(server.read('SELECT count(*) FROM "annotation.points"')).toEqual([[0]]);
-    await store.set('annotation/new', { name: 'New' }).confirmed;
+    await store.upsert('annotation/new', { name: 'New' }).confirmed;
     expect(store.get('annotation/new/name')).toBe('New');
-    await store.set('todo/7', { title: 'x', done: true }).confirmed;
+    await store.upsert('todo/7', { title: 'x', done: true }).confirmed;
     expect(store.get('todo')).toEqual([{ id: 7, title: 'x', done: true }]);
     expect(await store.query('SELECT done FROM todo')).toEqual([{ done: 1 }]);
   });

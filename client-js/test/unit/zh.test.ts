@@ -51,7 +51,7 @@ const CONTRACT = {
 async function storeWithNote(): Promise<Store> {
   const store = await connectStore(new FakeServer(ENGINES[0]!, CONTRACT));
   onTestFinished(() => store.close());
-  await store.set('note/a', {}).confirmed;
+  await store.upsert('note/a', {}).confirmed;
   return store;
 }
 
@@ -60,7 +60,7 @@ it.each<[string, (store: Store) => unknown]>([
   ['note/a/size：必须是整数', (store) => store.set('note/a/size', 'large')],
   ['note/a/done：必须是布尔值', (store) => store.set('note/a/done', 'yes')],
   ['不存在属性 colour', (store) => store.set('note/a', { colour: 'red' })],
-  ['不能超过 1 项', (store) => store.set('note/b', {})],
+  ['不能超过 1 项', (store) => store.upsert('note/b', {})],
   ['该对象已存在', (store) => store.transact((t) => t.insert('note', { id: 'a' }))],
 ])('a failed write is explained as %s', async (expected, write) => {
   const message = await storeWithNote()

@@ -78,5 +78,5 @@ export async function restoreRow(
     ...Operation[],
   ];
   await onDemand.prepare([['s', table.name, key, values], ...items], true);
-  onDemand.store.set(rowPath(table, key), tree);
+  onDemand.store.upsert(rowPath(table, key), tree);
 }

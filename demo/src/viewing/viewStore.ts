@@ -73,6 +73,9 @@ export class ViewStore implements UntypedStore {
   set(): Sent {
     return readOnly();
   }
+  upsert(): Sent {
+    return readOnly();
+  }
   call(): Sent {
     return readOnly();
   }

@@ -90,7 +90,7 @@ class Transaction:
     def update(self, table: str, key: Key, values: Row) -> None:
         self._run(Operation("u", table, key, values))
 
-    def put(self, table: str, key: Key, values: Row) -> None:
+    def upsert(self, table: str, key: Key, values: Row) -> None:
         """Insert the row, or update only these columns."""
         self._run(Operation("s", table, key, values))
 

@@ -28,7 +28,7 @@ export function createGizmo(store: Store, camera: THREE.Camera, canvas: HTMLElem
       rotate: { rotation: rounded({ x: radToDeg(rotation.x), y: radToDeg(rotation.y), z: radToDeg(rotation.z) }) },
       scale: { scale: rounded(scale.clampScalar(0.001, 1e6)) },
     };
-    draft?.set(pathOfObject(), changes[gizmo.mode]);
+    if (store.get(pathOfObject())) draft?.set(pathOfObject(), changes[gizmo.mode]);
   });
   gizmo.addEventListener('mouseUp', () => {
     draft?.save();
