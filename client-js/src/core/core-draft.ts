@@ -16,6 +16,7 @@ import type {
   EditResult,
   Key,
   Operation,
+  Overlay,
   Rename,
   Row,
   TableInfo,
@@ -59,7 +60,11 @@ export class CoreDraft {
   /** By row and column (or `ALL`), the other user who has written there since. */
   private readonly remote = new Map<string, Map<string, Author>>();
 
-  constructor(readonly id: DraftId) {}
+  /** With `overlay`, it is not a draft of this user, and only shows these changes. */
+  constructor(
+    readonly id: DraftId,
+    readonly overlay?: Overlay,
+  ) {}
 
   get begin(): string {
     return `SAVEPOINT draft_${this.id}`;
@@ -81,6 +86,7 @@ export class CoreDraft {
 
   /** The same draft for renamed tables and columns. */
   renamed(rename: Rename): CoreDraft {
+    if (this.overlay) return new CoreDraft(this.id, { ...this.overlay, changes: this.overlay.changes.map(rename) });
     const changes = this.contents();
     const now = changes.map(rename);
     return now.every((change, at) => change === changes[at])

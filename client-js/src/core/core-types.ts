@@ -83,6 +83,16 @@ export interface RebaseResult {
 
 export type DraftId = number;
 
+/**
+ * Changes that a store only shows. They lie above all of the user's drafts, so no write reads them. `shared`: drafts of
+ * other users, which leave the user's own drafted values visible. `past`: the difference from the confirmed rows to an
+ * earlier version, which hides everything else.
+ */
+export interface Overlay {
+  kind: 'shared' | 'past';
+  changes: readonly Change[];
+}
+
 export interface PendingOptions {
   /** What to do with an update of a missing row. Default `reject`. */
   missing?: 'reject' | 'skip' | undefined;

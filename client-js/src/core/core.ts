@@ -25,6 +25,7 @@ import type {
   Key,
   MutationId,
   Operation,
+  Overlay,
   PendingOptions,
   RebaseResult,
   Rename,
@@ -127,6 +128,12 @@ export class Core {
     const draft = new CoreDraft(this.nextDraft++);
     this.stack.push(draft);
     return draft.id;
+  }
+
+  /** Shows an overlay, in place of the one with this id. Without one, removes that. */
+  setOverlay(overlay: Overlay | undefined, id = this.nextDraft++): RebaseResult & { id: DraftId } {
+    this.prepareCapture();
+    return { ...this.stack.setOverlay(id, overlay), id };
   }
 
   /** Edits a draft. Drafts that were opened later are above it. */

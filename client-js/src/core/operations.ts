@@ -12,6 +12,9 @@ export interface Failure {
   error: Error;
 }
 
+/** A longer chain of collisions is treated like a cycle, because its retries would take quadratic time. */
+const MAX_PASSES = 8;
+
 export class Operations {
   /**
    * With `references`, a row of a nested list fails if its parent does not exist. Otherwise, the caller checks that.
@@ -42,7 +45,8 @@ export class Operations {
    */
   applyAll(operations: readonly Operation[], missing: 'reject' | 'skip' = 'reject'): Failure[] {
     let failures = this.attemptEach(operations, missing);
-    for (let before = Infinity; failures.length > 0 && failures.length < before; ) {
+    for (let before = Infinity, pass = 1; failures.length > 0 && failures.length < before; pass++) {
+      if (pass >= MAX_PASSES && failures.some(isCollision)) break;
       before = failures.length;
       failures = this.attemptEach(
         failures.map((failure) => failure.operation),

@@ -4,10 +4,11 @@
  */
 import { isSameId, keyText } from '../capture/wire.js';
 import type { Db } from '../engine/types.js';
-import { splitFailure, type CoreDraft } from './core-draft.js';
+import { splitFailure, CoreDraft } from './core-draft.js';
 import { Edits } from './core-edits.js';
 import { CannotApply } from './core-errors.js';
 import { readRow } from './core-rows.js';
+import { overlayToApply } from './overlays.js';
 import { merge, touch } from './touched.js';
 import type {
   Check,
@@ -15,6 +16,7 @@ import type {
   EditResult,
   MutationId,
   Operation,
+  Overlay,
   RebaseResult,
   Rename,
   TableInfo,
@@ -37,6 +39,7 @@ export interface Pending {
 export class Stack {
   edits: Edits;
   layers: Pending[] = [];
+  /** The user's drafts, then the overlays. */
   drafts: CoreDraft[] = [];
   /** Number of drafts that are currently applied; the others are about to be applied again. */
   private applied = 0;
@@ -67,11 +70,27 @@ export class Stack {
     for (const draft of this.drafts) draft.dropMissing(this.tables);
   }
 
-  /** Opens a draft on top of all others. */
+  /** Opens a draft on top of the user's other drafts. */
   push(draft: CoreDraft): void {
-    this.drafts.push(draft);
-    this.db.run(draft.begin);
-    this.applied = this.drafts.length;
+    const index = this.firstOverlay;
+    const rebased = this.unwind(index);
+    this.drafts.splice(index, 0, draft);
+    this.restore(index, rebased);
+    this.unreported = rebased;
+  }
+
+  /** Adds or replaces an overlay. Without one, removes it. */
+  setOverlay(id: DraftId, overlay: Overlay | undefined): RebaseResult {
+    const index = this.firstOverlay;
+    const rebased = this.unwind(index);
+    this.drafts = this.drafts.filter((draft) => draft.id !== id);
+    if (overlay) this.drafts.push(new CoreDraft(id, overlay));
+    this.restore(index, rebased);
+    return rebased;
+  }
+
+  private get firstOverlay(): number {
+    return this.drafts.findLastIndex(({ overlay }) => overlay === undefined) + 1;
   }
 
   private begin(): void {
@@ -236,7 +255,11 @@ export class Stack {
   }
 
   restore(index: number, rebased: RebaseResult, end = this.drafts.length): void {
-    for (const draft of this.drafts.slice(index, end)) this.reapplyDraft(draft, rebased);
+    for (let at = index; at < end; at++) {
+      const { id, overlay } = this.drafts[at]!;
+      if (overlay) this.drafts[at] = overlayToApply(id, overlay, this.drafts);
+      this.reapplyDraft(this.drafts[at]!, rebased);
+    }
     this.applied = end;
   }
 

@@ -3,19 +3,26 @@
  * are never written by the clients that show them.
  */
 import type { Draft, Presence, Sender, SharedDrafts, Store, Unsubscribe } from '../api.js';
-import { keyText, decodeChange, withoutOldValues, type WireChange, WireError } from '../capture/wire.js';
+import { decodeChange, withoutOldValues, type WireChange, WireError } from '../capture/wire.js';
 import { changedPaths } from '../paths/build-paths.js';
 import type { Core } from '../core/core.js';
-import type { Change, DraftId } from '../core/core-types.js';
-import { StoreError, invalid } from '../errors.js';
+import type { Change, Overlay } from '../core/core-types.js';
+import { invalid } from '../errors.js';
 import { Callbacks } from '../callbacks.js';
 import { pluginHost, type PluginHost } from '../store/plugin-host.js';
 import { LocalDraft } from './draft.js';
-import { overlay } from './overlay.js';
+import { createOverlay } from './overlay.js';
 
 const TOPIC = 'sharelite draft';
-/** Minimum milliseconds between two messages of a draft. */
+/** Minimum milliseconds between two messages of a draft, for each `THROTTLE_BYTES` of its size. */
 const THROTTLE_MS = 40;
+const THROTTLE_BYTES = 16 * 1024;
+/** Room in a signal for everything but the changes. */
+const ENVELOPE_BYTES = 256;
+/** How much of one user's drafts is shown, and the part of the page's time that showing all drafts may take. */
+const MAX_DRAFTS = 50;
+const MAX_ROWS = 2500;
+const TIME_SHARE = 0.25;
 /**
  * Drafts are sent again at this interval for clients that have joined since. After `EXPIRE_MS` without a message, a
  * draft is hidden.
@@ -25,7 +32,7 @@ const EXPIRE_MS = 10_000;
 
 /**
  * Without `changes`, the draft is closed. Clients hide it when they have reached `version`, so the saved values appear
- * first. Empty `changes`: the draft is empty or too large for a signal.
+ * first.
  */
 interface Message {
   draft: number | string;
@@ -43,6 +50,7 @@ export function shareDraft(store: Store, draft: Draft): Unsubscribe {
   // All windows of a user send under one client id, but number their drafts independently.
   const id = draft.shared?.id ?? draft.core;
   let lastSent = -Infinity;
+  let sent = fitting([], 0);
   let cancelTimer: (() => void) | undefined;
   const publish = (): void => {
     cancelTimer?.();
@@ -50,13 +58,16 @@ export function shareDraft(store: Store, draft: Draft): Unsubscribe {
     lastSent = host.timers.elapsed();
     cancelTimer = host.timers.after(RESEND_MS, publish);
     const { changes } = draft.open ? host.localDrafts.state(draft) : draft.lastState;
-    // The old values may be from a time when this user could read more.
-    broadcast(store, { draft: id, changes: changes.map(withoutOldValues) });
+    const next = fitting(changes, host.connection.limits.signal);
+    // A single row that has outgrown a signal stays as it was last sent.
+    if (next.changes.length > 0 || changes.length === 0) sent = next;
+    broadcast(store, { draft: id, changes: sent.changes });
   };
   const schedulePublish = (): void => {
     if (!draft.open) return void (draft.state === 'sending' ? undefined : stop());
     cancelTimer?.();
-    cancelTimer = host.timers.after(Math.max(0, lastSent + THROTTLE_MS - host.timers.elapsed()), publish);
+    const pause = THROTTLE_MS * Math.ceil(sent.bytes / THROTTLE_BYTES);
+    cancelTimer = host.timers.after(Math.max(0, lastSent + pause - host.timers.elapsed()), publish);
   };
   const unsubscribe = draft.subscribe(schedulePublish);
   const stop = (): void => {
@@ -68,23 +79,36 @@ export function shareDraft(store: Store, draft: Draft): Unsubscribe {
   return () => (draft.state === 'sending' ? undefined : stop());
 }
 
-function broadcast(store: Store, message: Message): void {
-  try {
-    store.signal(TOPIC, message);
-  } catch (error) {
-    if (!(error instanceof StoreError) || error.code !== 'too_large') throw error;
-    store.signal(TOPIC, { ...message, changes: [] });
+/** The changes that fit into a signal, and their size in bytes. */
+function fitting(all: readonly WireChange[], maxBytes: number): { changes: WireChange[]; bytes: number } {
+  const encoder = new TextEncoder();
+  const changes: WireChange[] = [];
+  let bytes = ENVELOPE_BYTES;
+  // The old values may be from a time when this user could read more.
+  for (const change of all.slice(0, MAX_ROWS).map(withoutOldValues)) {
+    const size = encoder.encode(JSON.stringify(change)).length + 1;
+    if (bytes + size > maxBytes) continue;
+    changes.push(change);
+    bytes += size;
   }
+  return { changes, bytes };
 }
 
-/** Shows the drafts that other users share, below this user's own drafts, whose values stay visible. */
+function broadcast(store: Store, message: Message): void {
+  store.signal(TOPIC, message);
+}
+
+/**
+ * Shows the drafts that other users share. The values of this user's own drafts stay visible. Transactions, also those
+ * of drafts, do not see shared drafts: a row that exists only in one cannot be updated.
+ */
 export function showDrafts(store: Store): SharedDrafts {
   return new RemoteDrafts(store, pluginHost(store));
 }
 
 interface Layer {
   from: string;
-  id: DraftId | undefined;
+  user: string | undefined;
   changes: Change[];
   cancelExpiry: () => void;
   /** Hide it as soon as the store has this version. */
@@ -95,20 +119,19 @@ class RemoteDrafts implements SharedDrafts {
   private readonly layers = new Map<string, Layer>();
   private readonly callbacks = new Callbacks<[]>();
   private readonly cleanup: Unsubscribe[];
-  /** The content of this user's drafts when the layers were last updated. */
-  private coveredKey = '';
+  private readonly setOverlay: (overlay: Overlay | undefined) => void;
   /** The peers at the last update. */
   private peers: Presence['peers'] = new Map();
-  /** True while a layer is updated, which notifies drafts itself. */
-  private isUpdating = false;
+  private pausedUntil = -Infinity;
+  private cancelUpdate: (() => void) | undefined;
 
   constructor(
     private readonly store: Store,
     private readonly host: PluginHost,
   ) {
+    this.setOverlay = createOverlay(host.localDrafts);
     this.cleanup = [
       store.onSignal(TOPIC, (data, from, by) => this.receive(data, from, by)),
-      host.localDrafts.changed.add(() => this.onOwnDraftsChanged()),
       store.presence.subscribe((peers) => this.onPresence(peers)),
       store.on('status', ({ version }) => this.onVersion(version)),
     ];
@@ -127,7 +150,9 @@ class RemoteDrafts implements SharedDrafts {
 
   stop(): void {
     this.cleanup.forEach((unsubscribe) => unsubscribe());
-    for (const name of [...this.layers.keys()]) this.removeLayer(name);
+    for (const { cancelExpiry } of this.layers.values()) cancelExpiry();
+    this.layers.clear();
+    this.update(true);
   }
 
   /** Any client can send a signal, so a draft is ignored if its sender may not write all of it. Others are only shown. */
@@ -135,24 +160,23 @@ class RemoteDrafts implements SharedDrafts {
     // Windows of the same user have the draft itself.
     if (this.host.channel?.clients.has(from)) return;
     const { draft, changes, version } = (data ?? {}) as Partial<Message>;
-    const name = `${from} ${String(draft)}`;
+    if (typeof draft !== 'string' && typeof draft !== 'number') return;
+    const name = `${from} ${draft}`;
     if (!by.canEdit) return this.removeLayer(name);
     if (!Array.isArray(changes)) return this.onDraftClosed(name, version);
     try {
-      const layer = this.layers.get(name) ?? { from, id: undefined, changes: [], cancelExpiry: () => undefined };
-      const decoded = changes.map(decodeChange);
+      const decoded = changes.slice(0, this.roomFor(name, by.user)).map(decodeChange);
+      if (decoded.length === 0) return this.removeLayer(name);
       const { core, validator } = this.host.loaded;
       if (!decoded.every((change) => mayWrite(by, change, core))) return this.removeLayer(name);
       // The server does not validate signals, and pages rely on the contract's choices, limits and patterns.
-      layer.changes = decoded.filter(
+      const valid = decoded.filter(
         (change) => core.tables.get(change[1])?.key.length === change[2].length && validator.hasValidValues(change),
       );
-      layer.hideAtVersion = undefined;
-      this.layers.set(name, layer);
-      layer.cancelExpiry();
-      layer.cancelExpiry = this.host.timers.after(EXPIRE_MS, () => this.removeLayer(name));
-      this.updateLayer(layer);
-      this.callbacks.emit();
+      this.layers.get(name)?.cancelExpiry();
+      const cancelExpiry = this.host.timers.after(EXPIRE_MS, () => this.removeLayer(name));
+      this.layers.set(name, { from, user: by.user, changes: valid, cancelExpiry });
+      this.update();
     } catch (error) {
       if (!(error instanceof WireError)) throw error;
     }
@@ -166,29 +190,28 @@ class RemoteDrafts implements SharedDrafts {
     for (const [name, { from }] of [...this.layers]) if (before.has(from) && !peers.has(from)) this.removeLayer(name);
   }
 
-  /** This user's drafts may have changed, so they may cover other parts of the layers. */
-  private onOwnDraftsChanged(): void {
-    if (this.layers.size === 0 || this.isUpdating || this.coveredKey === keyOf(this.coveredColumns())) return;
-    for (const layer of this.layers.values()) this.updateLayer(layer);
+  /** A user can take half of the room, so that the drafts of others are still shown. */
+  private roomFor(name: string, user: string | undefined): number {
+    const all = [...this.layers].filter(([other]) => other !== name).map(([, layer]) => layer);
+    const ofUser = all.filter((layer) => layer.user === user);
+    if (all.length >= 2 * MAX_DRAFTS || ofUser.length >= MAX_DRAFTS) return 0;
+    const rows = (layers: Layer[]): number => layers.reduce((sum, { changes }) => sum + changes.length, 0);
+    return Math.min(2 * MAX_ROWS - rows(all), MAX_ROWS - rows(ofUser));
   }
 
-  private updateLayer(layer: Layer): void {
-    const covered = this.coveredColumns();
-    this.coveredKey = keyOf(covered);
-    this.isUpdating = true;
-    try {
-      this.overlay(layer, covered);
-    } finally {
-      this.isUpdating = false;
+  /** Shows the layers, after a pause if the last update was expensive. */
+  private update(isUrgent = false): void {
+    const { timers } = this.host;
+    const start = timers.elapsed();
+    this.cancelUpdate?.();
+    if (start < this.pausedUntil && !isUrgent) {
+      this.cancelUpdate = timers.after(this.pausedUntil - start, () => this.update());
+      return;
     }
-  }
-
-  private overlay(layer: Layer, covered: Map<string, Set<string> | undefined>): void {
-    layer.id = overlay(
-      this.host.localDrafts,
-      layer.id,
-      layer.changes.map((change) => withoutCovered(change, covered)).filter((change) => change !== undefined),
-    );
+    const changes = [...this.layers.values()].flatMap((layer) => layer.changes);
+    this.setOverlay(changes.length === 0 ? undefined : { kind: 'shared', changes });
+    this.callbacks.emit();
+    this.pausedUntil = start + (timers.elapsed() - start) / TIME_SHARE;
   }
 
   private onDraftClosed(name: string, version: unknown): void {
@@ -208,22 +231,7 @@ class RemoteDrafts implements SharedDrafts {
     if (layer === undefined) return;
     this.layers.delete(name);
     layer.cancelExpiry();
-    if (this.store.status.connection !== 'closed') overlay(this.host.localDrafts, layer.id, []);
-    this.callbacks.emit();
-  }
-
-  /** By row, the properties that this user's drafts have changed; undefined stands for the whole row. */
-  private coveredColumns(): Map<string, Set<string> | undefined> {
-    const covered = new Map<string, Set<string> | undefined>();
-    for (const draft of this.host.localDrafts.open) {
-      for (const [op, table, key, now] of this.host.loaded.core.draft(draft.core).net.intents()) {
-        const name = `${table} ${keyText(key)}`;
-        if (op !== 'u') covered.set(name, undefined);
-        else if (!covered.has(name) || covered.get(name) !== undefined)
-          covered.set(name, new Set([...(covered.get(name) ?? []), ...Object.keys(now)]));
-      }
-    }
-    return covered;
+    this.update();
   }
 }
 
@@ -242,17 +250,4 @@ function mayWrite({ user, role, writes = {} }: Sender, [op, name, key, now]: Cha
       ? key[table.key.indexOf(column)] === user
       : [before, after].every((cells) => cells === undefined || cells[column] === user),
   );
-}
-
-function keyOf(covered: Map<string, Set<string> | undefined>): string {
-  return JSON.stringify([...covered].map(([name, columns]) => [name, columns && [...columns]]));
-}
-
-function withoutCovered(change: Change, covered: Map<string, Set<string> | undefined>): Change | undefined {
-  const name = `${change[1]} ${keyText(change[2])}`;
-  if (!covered.has(name)) return change;
-  const columns = covered.get(name);
-  if (columns === undefined || change[0] !== 'u') return undefined;
-  const now = Object.fromEntries(Object.entries(change[3]).filter(([column]) => !columns.has(column)));
-  return Object.keys(now).length === 0 ? undefined : ['u', change[1], change[2], now, change[4]];
 }

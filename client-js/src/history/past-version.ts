@@ -1,7 +1,7 @@
 /** Shows a past version in an open store. Only the differences are fetched. */
 import type { Store } from '../api.js';
 import type { Change } from '../core/core-types.js';
-import { overlay, pastOverlays } from '../drafts/overlay.js';
+import { createOverlay } from '../drafts/overlay.js';
 import { report } from '../errors.js';
 import { pluginHost } from '../store/plugin-host.js';
 import type { History, PastVersion, RowDifference } from './history-api.js';
@@ -17,13 +17,12 @@ const REFRESH_DELAY_MS = 300;
  */
 export async function showPastVersion(store: Store, history: History, version: number): Promise<PastVersion> {
   const { localDrafts: drafts, timers } = pluginHost(store);
-  let overlayId: number | undefined;
+  const setOverlay = createOverlay(drafts);
   let ended = false;
   let baseVersion = -1;
   let cancelTimer: (() => void) | undefined;
-  const showChanges = (changes: Change[]): void => {
-    overlayId = overlay(drafts, overlayId, changes);
-    pastOverlays.set(drafts, overlayId);
+  const showChanges = (changes: Change[] | undefined): void => {
+    setOverlay(changes && { kind: 'past', changes });
     drafts.changed.emit();
   };
   const show = async (): Promise<void> => {
@@ -48,7 +47,7 @@ export async function showPastVersion(store: Store, history: History, version: n
       ended = true;
       cancelTimer?.();
       unsubscribe();
-      if (store.status.connection !== 'closed') showChanges([]);
+      if (store.status.connection !== 'closed') showChanges(undefined);
     },
   };
 }

@@ -8,6 +8,7 @@ import type { Subscriptions } from '../reactive/subscriptions.js';
 import type { Http } from '../sync/http.js';
 import type { Outbox } from '../sync/outbox.js';
 import type { Platform } from '../sync/platform.js';
+import type { Limits } from '../sync/server-messages.js';
 import type { Timers } from '../sync/timers.js';
 import type { LoadedProject } from './loaded.js';
 import type { Rejected } from './rejected.js';
@@ -47,6 +48,8 @@ export interface PluginHost {
   readonly http: Http;
   /** @internal */
   readonly platform: Platform;
+  /** @internal */
+  readonly connection: { readonly limits: Limits };
   /** @internal */
   readonly loaded: LoadedProject;
   /** @internal */

@@ -45,7 +45,7 @@ export interface Limits {
   presence: number;
   signal: number;
 }
-export const DEFAULT_LIMITS: Limits = { frame: 2 ** 18, in_flight: 256, presence: 4096, signal: 16_384 };
+export const DEFAULT_LIMITS: Limits = { frame: 2 ** 18, in_flight: 256, presence: 4096, signal: 2 ** 18 };
 
 /** A part of the JSON text of a large commit. */
 export interface Part {

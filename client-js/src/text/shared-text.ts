@@ -3,7 +3,6 @@ import * as Y from 'yjs';
 import type { Draft, PathOf, Registered, Rejection, Store, Tag, Transaction, Unsubscribe, ValueAt } from '../api.js';
 import { quoted } from '../capture/quote-sql.js';
 import type { Table } from '../contract/model.js';
-import { pastOverlays } from '../drafts/overlay.js';
 import { StoreError, attempt, invalid } from '../errors.js';
 import { newId } from '../lists/move.js';
 import type { LeafPlace } from '../paths/place.js';
@@ -237,7 +236,7 @@ export class OpenText implements SharedText {
     this.status = { version, pending };
     const { replica, readOnly, drafts, dropped, isDiscardedByServer } = this;
     const { doc } = replica;
-    const past = pastOverlays.get(this.host.localDrafts);
+    const past = this.host.loaded.core.stack.drafts.findLast(({ overlay }) => overlay?.kind === 'past')?.id;
     this.isDiscardedByServer = false;
     if (this.store.status.connection !== 'closed')
       this.exclusively(() => replica.refresh(past === undefined ? drafts.map(({ core }) => core) : [past]));

@@ -99,7 +99,7 @@ describe('signals', () => {
     expect(received.mock.calls).toEqual([[{ at: 3 }, ANNA, { user: 'anna', role: 'reader', canEdit: false }]]);
     store.signal('ping', { at: 4 });
     expect(server.received.at(-1)).toEqual({ type: 'signal', topic: 'ping', data: { at: 4 } });
-    expect(() => store.signal('ping', 'x'.repeat(20_000))).toThrow(/at most 16384 bytes/);
+    expect(() => store.signal('ping', 'x'.repeat(300_000))).toThrow(/at most 262144 bytes/);
   });
 });
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { ChangeInfo, Store, Tree } from '../../src/api.js';
+import type { ChangeInfo, Store, Transaction, Tree } from '../../src/api.js';
 import { shareDraft, showDrafts } from '../../src/drafts/share.js';
 import type { LocalDraft } from '../../src/drafts/draft.js';
 import { ENGINES } from '../engines.js';
@@ -50,7 +50,7 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     expect([ben.get(X), shown.paths.size]).toEqual([0, 0]);
   });
 
-  it('stays below a local draft, and becomes the commit without flicker (E9)', async () => {
+  it('leaves the values of a local draft visible, and becomes the commit without flicker (E9)', async () => {
     const { server, anna, ben } = await openTwo();
     showDrafts(ben);
     const mine = ben.draft();
@@ -168,6 +168,71 @@ describe.each(ENGINES)('a shared draft on $name', (engine) => {
     anna.signal('sharelite draft', { draft: 1, changes });
     await waitForIdle();
     expect([ben.get(X), ben.get('annotation/a2/x'), ben.get('annotation/a3')]).toEqual([0, 7, undefined]);
+  });
+
+  /** Anna shares a draft, and Ben sees each edit of it. */
+  async function openShared() {
+    const { server, anna, ben } = await openTwo();
+    showDrafts(ben);
+    const theirs = anna.draft();
+    shareDraft(anna, theirs);
+    const edit = async (fn: (t: Transaction) => void): Promise<void> => {
+      theirs.transact(fn);
+      await server.clock.advance(1000);
+      await waitForIdle();
+    };
+    return { server, anna, ben, theirs, edit };
+  }
+
+  it('does not swallow an equal edit in a draft of the user (E12)', async () => {
+    const { server, ben, edit } = await openShared();
+    await edit((t) => t.set(X, 7));
+    const mine = ben.draft();
+    mine.set(X, 7);
+    await mine.save()!.confirmed;
+    expect(server.read("SELECT x FROM annotation WHERE id='a1'")).toEqual([[7]]);
+  });
+
+  it('gives way to an edit in a draft of the user in one step, and returns after it (E12, O4)', async () => {
+    const { ben, edit } = await openShared();
+    await edit((t) => t.set(X, 7));
+    const seen: unknown[] = [];
+    ben.subscribe(X, (x, { origin }) => seen.push(`${x} ${origin}`));
+    const mine = ben.draft();
+    mine.set(X, 3);
+    mine.cancel();
+    expect(seen).toEqual(['3 draft', '7 draft']);
+  });
+
+  it('has new rows that other users cannot displace with an update (E12, S37)', async () => {
+    const { ben, theirs, edit } = await openShared();
+    await edit((t) => t.insert('annotation', { id: 'a3', name: 'Three' }));
+    for (const target of [ben, ben.draft()])
+      expect(() => target.set('annotation/a3', { name: 'Mine' })).toThrow('has no row');
+    expect(ben.get('annotation/a3/name')).toBe('Three');
+    expect((await theirs.save()!.confirmed).kind).toBe('committed');
+  });
+
+  it('is shown while it grows, and stays when it outgrows a signal (E9)', async () => {
+    const { ben, edit } = await openShared();
+    const lengths: number[] = [];
+    for (const length of [10_000, 200_000, 300_000]) {
+      await edit((t) => t.set(`${A1}/note`, 'x'.repeat(length)));
+      lengths.push((ben.get(`${A1}/note`) as string).length);
+    }
+    expect(lengths).toEqual([10_000, 200_000, 200_000]);
+  });
+
+  it('is limited in its rows, and in number for each user (E9)', async () => {
+    const { anna, ben } = await openShared();
+    const send = async (draft: number, length: number): Promise<number> => {
+      const changes = Array.from({ length }, (_, at) => ['i', 'todo', [10_000 * draft + at], {}]);
+      anna.signal('sharelite draft', { draft, changes });
+      await waitForIdle();
+      return (ben.get('todo') as Tree[]).length;
+    };
+    for (let draft = 10; draft < 70; draft++) await send(draft, 1);
+    expect([await send(70, 1), await send(10, 4000)]).toEqual([50, 2500]);
   });
 
   it('is sent without the values below it', async () => {

@@ -42,6 +42,8 @@ from .session_actions import (
 )
 
 MAX_QUEUED_SIGNALS = 256
+#: A message counts once more for this many characters, in the rate limit and in the queue of signals.
+MESSAGE_UNIT = 16 * 1024
 CLIENT_ID = re.compile(r"[0-9a-f]{32}\Z")
 TOO_FAST = Rejection("rate_limited", "too many mutations; send the same ones again later, in order")
 NO_RIGHTS = SessionRights(GrantedRole("reader"), False, ClientRights("", "reader"))
@@ -83,7 +85,8 @@ class ClientSession:
         self._answers: deque[tuple[int, str]] = deque()
         #: The client's own commits that the feed has not sent yet. Each serves as the answer to its push.
         self._own_commits: deque[tuple[Outcome, MutationId]] = deque()
-        self._signals: deque[str] = deque(maxlen=MAX_QUEUED_SIGNALS)
+        self._signals: deque[str] = deque()
+        self._signal_units = 0
         #: The latest presence state, if it could not be shown yet.
         self._pending_presence: bytes | None = None
         self._close: CloseSession | None = None
@@ -128,7 +131,7 @@ class ClientSession:
             raise BadRequest("the first message must be `hello`")
         if isinstance(message, session_messages.PushMessage):
             return self._receive_push(text, now)
-        if not self._message_rate.take(now) and self._message_rate.is_overdrawn:
+        if not self._message_rate.take(now, _units(text)) and self._message_rate.is_overdrawn:
             raise RateLimited("messages", 5.0)
         match message:
             case session_messages.Hello():
@@ -216,6 +219,7 @@ class ClientSession:
             self._feed.close()
         self._feed = self._log_request = None
         self._signals.clear()
+        self._signal_units = 0
 
     def _accept_own_commits(self, until: float) -> None:
         """Answer the pushes whose commits the feed will not send."""
@@ -237,7 +241,7 @@ class ClientSession:
                 "mutation": limits.mutation,
                 "in_flight": limits.in_flight,
                 "presence": limits.presence,
-                "signal": limits.signal,
+                "signal": min(limits.signal, limits.push),
                 "messages": limits.messages,
             },
             client=self.client,
@@ -317,6 +321,14 @@ class ClientSession:
     def relay(self, text: str) -> None:
         """Queue a signal from another client. If the client reads too slowly, the oldest signals are dropped."""
         self._signals.append(text)
+        self._signal_units += _units(text)
+        while self._signal_units > MAX_QUEUED_SIGNALS:
+            self._take_signal()
+
+    def _take_signal(self) -> str:
+        text = self._signals.popleft()
+        self._signal_units -= _units(text)
+        return text
 
     def receive_log(self, commits: Sequence[EncodedCommit]) -> None:
         """Receive the commits requested by `ReadLog`. They are dropped if that feed has ended meanwhile."""
@@ -390,7 +402,7 @@ class ClientSession:
             assert self._presence is not None
             if updates := self._take_commits() or self._presence.take_updates(self):
                 return updates
-        return self._signals.popleft() if self._signals else None
+        return self._take_signal() if self._signals else None
 
     def _take_commits(self) -> str | ReadLog | None:
         assert self._feed is not None
@@ -422,3 +434,7 @@ class ClientSession:
             self._stop_feed()
             self._outbox.append(session_messages.goodbye(code, message, retry_after))
             self._close = CloseSession(close_code(code), code)
+
+
+def _units(text: str) -> int:
+    return 1 + len(text) // MESSAGE_UNIT

@@ -14,8 +14,8 @@ class TokenBucket:
         self._tokens = float(burst)
         self._updated_at = now
 
-    def take(self, now: float) -> bool:
-        self._tokens = min(self._burst, self._tokens + (now - self._updated_at) * self._rate) - 1.0
+    def take(self, now: float, amount: int = 1) -> bool:
+        self._tokens = min(self._burst, self._tokens + (now - self._updated_at) * self._rate) - amount
         self._updated_at = now
         return self._tokens >= 0.0
 

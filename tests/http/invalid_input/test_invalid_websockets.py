@@ -36,7 +36,7 @@ LATER = {
     "a second hello": (HELLO, "bad_request"),
     "garbage": ("\0" * 1000, "bad_request"),
     "oversized presence": ('{"type":"presence","state":"' + "x" * 5000 + '"}', "too_large"),
-    "oversized signal": ('{"type":"signal","topic":"t","data":"' + "x" * 20_000 + '"}', "too_large"),
+    "oversized signal": ('{"type":"signal","topic":"t","data":"' + "x" * 300_000 + '"}', "too_large"),
     "signal with invalid JSON": ('{"type":"signal","topic":"t","data":{]}', "bad_request"),
 }
 #: Raw bytes after the upgrade, for which the server must close the connection.

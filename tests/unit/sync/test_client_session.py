@@ -546,6 +546,16 @@ def test_signals_to_a_slow_client_are_bounded() -> None:  # W3
     assert [message["data"] for message in received(bob)[1:]] == list(range(744, 1000))
 
 
+def test_large_signals_count_as_several_in_the_queue_and_in_the_rate_limit() -> None:  # W3
+    room = Room()
+    ada = room.join(ADA)
+    bob = room.join(BOB)
+    for number in range(30):
+        send(ada, "signal", topic=str(number), data="x" * 250_000)
+    assert [int(message["topic"]) for message in received(bob)[1:]] == list(range(8, 24))
+    assert goodbye(ada)[0] == "rate_limited"
+
+
 @pytest.mark.parametrize(
     ("type", "members"),
     [
@@ -555,7 +565,7 @@ def test_signals_to_a_slow_client_are_bounded() -> None:  # W3
     ],
 )
 def test_presence_and_signals_are_limited_in_size(type: str, members: dict[str, Any]) -> None:  # W3
-    session = Room().join()
+    session = Room(signal=10_000).join()
     send(session, type, **members)
     assert goodbye(session) == ("too_large", 1009)
 
