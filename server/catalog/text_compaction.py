@@ -24,8 +24,9 @@ from ..processes.budget import Reservation, SharedSlots
 from ..processes.worker_process import WorkerProcess
 from ..project.project import Project
 from ..project.text import shared_text
-from ..project.text.shared_text import USER, Compaction, StoredText, TextId
+from ..project.text.shared_text import Compaction, StoredText, TextId
 from ..schema.contract import Contract
+from ..sync.text.text_resets import COMPACTING_USER
 from .catalog import Catalog
 from .log_follower import LogFollower, Schedule
 
@@ -230,7 +231,8 @@ async def _store(
     """Returns the code `conflict` or `too_large` of a rejection. Raises Rejected for others."""
     edit = await asyncio.to_thread(shared_text.compaction_edit, contract, text, stored, compaction)
     tag = DISCARD_TAG if compaction.update is None else TAG
-    mutation = Mutation(USER, edit, contract=contract.hash, tag=tag, ignores_quota=True)  # exports depend on it
+    # Exports depend on it, so it ignores the quota.
+    mutation = Mutation(COMPACTING_USER, edit, contract=contract.hash, tag=tag, ignores_quota=True)
     rejection = (await project.mutate(mutation)).rejection
     if rejection is not None and rejection.code not in ("conflict", "too_large"):
         raise Rejected(rejection.code, rejection.message)

@@ -104,6 +104,14 @@ def test_dropped_values_leave_every_file_and_the_backup(server: ServerThread) ->
     assert error(plan.http.post(f"{plan.at}/mutations", json=push))[1] == "not_found"
 
 
+def test_an_outcome_still_names_its_skipped_operations(server: ServerThread, plan: HttpProject) -> None:  # H16
+    changes = [["u", "note", [key], {"text": "four"}] for key in ("a", "gone")]
+    push = {"id": ["a" * 32, 1], "changes": changes, "missing": "skip"}
+    plan.http.post(f"{plan.at}/mutations", json=push).raise_for_status()
+    drop(server, plan, plan.do(["d", "note", ["a"]]))
+    assert plan.http.post(f"{plan.at}/mutations", json=push).json() == {"version": 5, "skipped": [1]}
+
+
 def test_the_history_begins_at_the_version_that_is_kept(server: ServerThread, plan: HttpProject) -> None:  # H14
     for name, version in (("old", 2), ("kept", 3)):
         plan.http.post(f"{plan.at}/versions", json={"name": name, "version": version}).raise_for_status()

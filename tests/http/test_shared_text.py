@@ -21,9 +21,9 @@ from sharelite.app import create_app
 from sharelite.catalog import text_compaction
 from sharelite.config import BackupPolicy
 from sharelite.project.text.shared_text import Compaction, StoredText
-from sharelite.project.text.yjs_update import encode_number
 from sharelite.storage.folder_store import open_store
 from sharelite.sync.mutations.text_limits import MAX_BYTES
+from sharelite.sync.text.yjs_update import encode_number
 from tests.support.backup_stores import wait_for_backup
 from tests.support.http_project import HttpProject, error
 from tests.support.import_export import export_bytes
@@ -203,6 +203,26 @@ def test_a_contract_change_reports_what_only_the_updates_have(
         del document["properties"]["note"]["items"]["properties"]["body"]["x-sql"]
     (report,) = plan.http.put(f"/v1/contracts/{plan.contract}?dry_run=true", json=document).json()["projects"]
     assert report["losses"] == ([f"{UPDATES}: 1 row with {lost} cannot be kept"] if lost else [])
+
+
+def test_typing_is_rejected_while_its_text_lacks_what_it_builds_on(plan: HttpProject) -> None:  # Y8
+    one, two, three, four = typed("one", " two", " three", " four")
+    before = plan.do(one)
+    after = plan.do(two)
+    plan.get("export", format="json")  # compacts
+    plan.rollback(before)
+    for changes in ([three], [four], [three, four]):
+        assert error(plan.http.post(f"{plan.at}/mutations", json={"changes": changes})) == (409, "text_reset")
+    plan.rollback(after)
+    plan.do(four, three)
+    assert plan.get("export", format="json")["note"][0]["body"] == "one two three four"
+
+
+def test_a_second_first_value_does_not_double_a_text(plan: HttpProject) -> None:  # Y8
+    present, stale = typed("report 2") + typed("report 1")
+    present[3]["compacted"] = stale[3]["compacted"] = True
+    plan.do(["u", "note", ["n"], {"body": "report 2"}], present)
+    assert error(plan.http.post(f"{plan.at}/mutations", json={"changes": [stale]})) == (409, "text_reset")
 
 
 def deeply_nested(depth: int = 1_000) -> bytes:

@@ -30,6 +30,7 @@ STATUS = {
     "already_exists": 409,
     "backup_conflict": 409,
     "conflict": 409,
+    "text_reset": 409,
     "contract_changed": 409,
     "contract_explicit": 409,
     "destructive": 409,

@@ -11,10 +11,10 @@ from pycrdt import Doc
 
 from ...platforms import system
 from ...processes.worker_process import Request, serve
+from ...sync.text.yjs_update import YjsUpdate, state_after
 from .shared_text import Compaction, StoredText, is_intact
 from .text_content import read_content, write_content
 from .text_structure import TextStructure
-from .yjs_update import YjsUpdate, state_after
 
 MAX_MEMORY_BYTES = 2 << 30
 #: Processor time of the whole process. The server limits each request.

@@ -11,7 +11,7 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Mapping
 from typing import Literal, NamedTuple
 
-from .yjs_update import (
+from ...sync.text.yjs_update import (
     BINARY,
     COLLECTED,
     DELETED,

@@ -81,7 +81,7 @@ class Translation:
         return self._compared(name) if name in self.old.tables else None  # the cache must not keep unknown names
 
     def _compare_table(self, name: str) -> TableChanges | None:
-        if (now := self.renames.tables.get(name)) is None:
+        if (now := self.renames.tables.get(name)) is None or _text_kind(self.old, name) != _text_kind(self.new, now):
             return TableChanges(self.old.tables[name], None, {})
         table = TableChanges(self.renames.earlier[now], self.new.tables[now], self.renames.stored[name])
         differences = (table.error, table.dropped, table.retyped, table.defaults, table.added)
@@ -94,9 +94,18 @@ def with_row_changes(old: Contract, new: Contract, names: NameChanges) -> NameCh
     tables = {name: TableChanges(renames.earlier[now], new.tables[now], {}) for name, now in renames.tables.items()}
     return replace(
         names,
-        rekeyed=[name for name, table in tables.items() if table.error],
+        rekeyed=[
+            name
+            for name, table in tables.items()
+            if table.error or _text_kind(old, name) != _text_kind(new, table.name)
+        ],
         filled={name: values for name, table in tables.items() if (values := table.filled_values())},
     )
+
+
+def _text_kind(contract: Contract, table: str) -> str | None:
+    """`plain` or `rich` for the updates of a shared text. Those of one kind mean nothing in the other."""
+    return contract.shared_texts[table][1].shared_text if table in contract.shared_texts else None
 
 
 class TableChanges:

@@ -35,6 +35,7 @@ from ..history.database_diff import StoredRows
 from ..log.apply_changes import ChangeWriter
 from ..log.exact_writes import exact_writes, without_stored_triggers, write_back
 from ..stored_tables import read_tables
+from ..text.text_resets import TextResetCheck
 from ..wire_format import encode_key
 from . import row_sql
 from .change_capture import ChangeCapture
@@ -107,6 +108,7 @@ class DryRun:
         self._changed_in_batch: set[tuple[str, Key]] = set()
         self._operations = RowOperations(connection, contract, self._touched_since)
         self._checks = RowChecks(connection, contract, self._shapes)
+        self._text_resets = TextResetCheck(connection, contract)
         self._bind_scope = lru_cache(CACHED_SCOPES)(partial(bind_write_scope, contract))
         self._affected = _affected_tables(self._shapes, contract)
         self._seq = 0
@@ -280,6 +282,8 @@ class DryRun:
             else:
                 results = None
                 skipped, changes = self._edit_in_scope(mutation, start)
+            if self._contract.shared_texts and isinstance(body, Edit):
+                self._text_resets.check(changes, mutation.user)
         except (Rejected, UnicodeDecodeError) as problem:
             rejection = _as_rejected(problem).rejection()
             if not self._connection.in_transaction:

@@ -17,8 +17,8 @@ from sharelite.common.errors import ContractInvalid
 from sharelite.project.text.shared_text import StoredText, TextUpdate, compacted_id
 from sharelite.project.text.shared_text_process import MAX_COMPACTED, compact
 from sharelite.project.text.text_diff import replacements
-from sharelite.project.text.yjs_update import MAX_DEPTH
 from sharelite.schema.contract import Contract
+from sharelite.sync.text.yjs_update import MAX_DEPTH
 
 EMPTY = StoredText(None, "", False, ())
 RICH = EMPTY._replace(is_rich=True)

@@ -6,6 +6,7 @@ from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from io import BytesIO
+from math import inf
 from typing import NamedTuple
 
 import msgspec
@@ -66,10 +67,22 @@ class YjsItem(NamedTuple):
         return [each for each in (self.left, self.right, self.parent) if isinstance(each, ItemId)]
 
 
+class ReadBudget:
+    """Limits the time of parsing. Each byte of a number, and each string, counts as one read."""
+
+    def __init__(self, reads: float) -> None:
+        self.left = reads
+
+    @property
+    def is_spent(self) -> bool:
+        return self.left < 0
+
+
 class YjsUpdate:
     """A parsed update. Raises ValueError."""
 
-    def __init__(self, data: bytes) -> None:
+    def __init__(self, data: bytes, budget: ReadBudget | None = None) -> None:
+        self._budget = budget or ReadBudget(inf)
         self.data = data
         self._reader = BytesIO(data)
         #: The strings that have surrogate pairs, with their range in `data`.
@@ -248,6 +261,9 @@ class YjsUpdate:
         raise ValueError("a number is too large")
 
     def _bytes(self, count: int) -> bytes:
+        self._budget.left -= 1
+        if self._budget.left < 0:
+            raise ValueError("the update has too many parts")
         if len(found := self._reader.read(count)) < count:
             raise ValueError("the update ends too early")
         return found

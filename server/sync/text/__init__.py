@@ -1,0 +1,1 @@
+"""What the write path knows about the Yjs updates of shared texts."""
