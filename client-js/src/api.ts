@@ -99,6 +99,8 @@ export interface Status {
   version: number;
   /** Number of mutations that the server has not answered yet. */
   pending: number;
+  /** Number of added assets that are not uploaded yet. Rejected ones are in `store.rejected` instead. */
+  uploads: number;
   /** Why the store is not online, or its mutations wait (`over_quota`): the server's error code and a readable message. */
   error?: { code: string; message: string };
   client: string;
@@ -358,8 +360,8 @@ export interface UndoManager {
 }
 
 /**
- * A rejected edit as plain JSON, which you can show, copy or save to a file. The server rejected it, or its row had
- * been deleted.
+ * A rejected edit as plain JSON, which you can show, copy or save to a file. The server rejected it or an upload,
+ * its row was gone, or its draft could not be opened again.
  */
 export interface RejectedEdit {
   /** Identifies the edit in the list. */
@@ -372,6 +374,10 @@ export interface RejectedEdit {
    * What the edit would have changed in each row. `values` has properties by name, nested ones with dots: `icon.size`.
    */
   changes: { change: 'inserted' | 'updated' | 'deleted'; path: string; values: { [property: string]: Tree } }[];
+  /** The shared texts that it has typed into. `changes` shows each of them as a whole. */
+  typed?: TypedText[];
+  /** Only for an asset that could not be uploaded. Then `changes` and `mutation` are empty. */
+  upload?: { id: string; paths: readonly string[] };
   /** The mutation as it was sent. `call` and `args` belong to a server function. */
   mutation: {
     /** The contract that it was written for. */
@@ -387,6 +393,17 @@ export interface RejectedEdit {
   };
 }
 
+/** A shared text as its author saw it after typing, without formatting. */
+export interface TypedText {
+  value: string;
+  /** The table and the column of its property, with the names of this contract. */
+  table: string;
+  column: string;
+  contract: string;
+  /** The id of the last update that the author has made. */
+  update: string;
+}
+
 /** This user's rejected edits (`store.rejected`). They are kept until you retry, edit or drop them. */
 export interface RejectedEdits<P = Registered> {
   /** Oldest first. Every change creates a new array. */
@@ -396,9 +413,15 @@ export interface RejectedEdits<P = Registered> {
    * locally.
    */
   retry(id: string): Sent;
+  /**
+   * Retries these edits, by default all, oldest first and as far as they are still valid. Invalid values and rows stay
+   * in the list, and so do the deletes of their edit. It leaves out what needs a decision: calls, uploads, texts that
+   * were reset, and edits that may have been saved (`expired_id`).
+   */
+  retryValid(ids?: readonly string[]): Sent[];
   /** Opens the edit as a draft. Parts that no longer apply are in its `lost`. */
   edit(id: string, options?: DraftOptions): Draft<P>;
-  /** Removes the edit from the list. */
+  /** Removes the edit from the list. For an upload, this discards its files. */
   drop(id: string): void;
   /** Calls back when the list changes. */
   subscribe(callback: () => void): Unsubscribe;
@@ -598,6 +621,8 @@ export interface UnsentEdit {
   project: string;
   /** Plain JSON. Empty for an asset. */
   mutation: RejectedEdit['mutation'];
+  /** The shared texts that it has typed into. Of several keystrokes in a text, the last one has it. */
+  typed?: TypedText[] | undefined;
   /** Only for an asset: its id, and its files by path. */
   asset?: { id: string; files: Record<string, Blob> };
   /** Only if the server rejected the edit or the asset. */

@@ -70,8 +70,12 @@ class ProjectAssets implements Assets {
       const remote = new RemoteAssets(this.server, platform.timers, onChange, stored);
       const sender = new PieceSender(this.server, store, platform);
       const onSent = (id: string): Promise<void> => remote.refresh(id);
+      const onUpload = (id: string): void => {
+        this.changed(id);
+        this.tellStore(host, id);
+      };
       this.remote = remote;
-      this.local = new Uploads({ store, channel, stored, platform, sender, onChange, onSent });
+      this.local = new Uploads({ store, channel, stored, platform, sender, onChange: onUpload, onSent });
     } else {
       const viewer = store as unknown as LazyViewer;
       const source = viewer.source as ServerSource | FolderSource | undefined;
@@ -227,6 +231,17 @@ class ProjectAssets implements Assets {
     if (upload?.state === 'sent' && this.remote!.known(id)?.info?.url !== undefined) return this.local!.release(id);
     if (upload !== undefined || this.listed?.some((listed) => listed.id === id)) this.announceUploads();
     this.watchers.get(id)?.emit();
+  }
+
+  /** Shows an upload in the status of the store while it runs, and in `store.rejected` if it fails. */
+  private tellStore(host: PluginHost, id: string): void {
+    const { all } = this.local!;
+    const upload = all.get(id);
+    if (upload?.state === 'rejected') {
+      const actions = { retry: () => this.retry(id), discard: () => void this.discard(id).catch(report) };
+      host.rejected.addUpload({ id, paths: upload.content.paths }, { ...upload.error!, errors: [] }, actions);
+    } else host.rejected.removeUpload(id);
+    host.setUploads([...all.values()].filter(({ state }) => state === 'sending').length);
   }
 
   private announceUploads(): void {

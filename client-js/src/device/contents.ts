@@ -13,6 +13,7 @@ import type { FileScope } from '../sync/http.js';
 import { isNewer } from '../sync/revision.js';
 import type { Identity } from '../sync/server-messages.js';
 import type { StoredPush } from '../sync/outbox.js';
+import { UnsentTyping } from '../sync/unsent-typing.js';
 import type { StoredDraft } from '../drafts/draft.js';
 import type { SelectionRevision } from './shared-selection.js';
 
@@ -169,6 +170,9 @@ export class Contents {
     for (const [id, { draft }] of this.drafts)
       if (draft.state !== 'open' && !this.listed.has(id)) this.drafts.delete(id);
     this.listed.clear();
+    // Only the last keystroke in each text keeps that text.
+    const typing = new UnsentTyping();
+    for (const push of this.pushes.values()) typing.add(push);
     const records: LogRecord[] = [
       ...(snapshot === undefined ? [] : [{ type: 'snapshot' as const, snapshot }]),
       ...(userIdentity === undefined ? [] : [{ type: 'user' as const, userIdentity }]),

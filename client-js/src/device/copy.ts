@@ -84,10 +84,10 @@ async function isChosen(copy: CopyIdentity, project: string | undefined, http: H
 
 function unsentOf(project: string, { pushes, rejected, drafts }: StoredEdits): UnsentEdit[] {
   return [
-    ...pushes.map(({ body }) => ({ project, mutation: mutationOf(body) })),
-    ...rejected.map(({ mutation, reason }) => ({ project, mutation, reason })),
-    ...drafts.flatMap(({ draft: { changes = [] } }) =>
-      changes.length === 0 ? [] : [{ project, mutation: { changes } }],
+    ...pushes.map(({ body, typed }) => ({ project, mutation: mutationOf(body), typed })),
+    ...rejected.map(({ mutation, reason, typed }) => ({ project, mutation, reason, typed })),
+    ...drafts.flatMap(({ draft: { changes = [], typed } }) =>
+      changes.length === 0 ? [] : [{ project, mutation: { changes }, typed }],
     ),
   ];
 }

@@ -1,8 +1,9 @@
 /** The copy of a project on this device, as the page uses it. A worker reads and writes the files. */
-import type { OpenOptions, Outcome, RowSelection } from '../api.js';
+import type { OpenOptions, Outcome, Rejection, RowSelection } from '../api.js';
 import { StoreError, report } from '../errors.js';
 import { LoadedProject } from '../store/loaded.js';
-import { mutationOf, idOf } from '../store/rejected.js';
+import { rejectDraft } from '../drafts/window-drafts.js';
+import { UnsentTyping } from '../sync/unsent-typing.js';
 import type { OpenedProject, RowSource } from '../store/row-source.js';
 import type { WindowChannel } from '../store/plugin-host.js';
 import { LiveStore } from '../store/store.js';
@@ -254,18 +255,19 @@ export class Device implements RowSource, Journal {
     channel: WindowChannel,
     only: RowSelection | undefined,
   ): void {
-    const { storage, pushes, others, rejected } = this.copy.stored;
-    const isHere = ({ project }: StoredPush): boolean => project === store.project;
+    const { storage, pushes, others, rejected, drafts } = this.copy.stored;
+    const isHere = ({ project }: { project: string }): boolean => project === store.project;
     store.setStorage(storage);
     store.restore([...pushes, ...others].filter(isHere));
     rejected.sort((one, other) => one.at - other.at);
     store.rejected.show(rejected);
     this.copy.windows.follow(store, shared, channel, this.copy.stored, only, (message) => this.copy.port.send(message));
-    for (const { id, body } of pushes.filter((push) => !isHere(push))) {
-      store.rejected.add(mutationOf(body), MOVED, idOf(id));
-      this.record({ type: 'answered', id });
-    }
-    for (const { id, body } of this.copy.foreign) store.rejected.add(mutationOf(body), OTHER_SERVER, idOf(id));
+    const moved = pushes.filter((push) => !isHere(push));
+    rejectAll(store, moved, MOVED);
+    for (const { id } of moved) this.record({ type: 'answered', id });
+    for (const stored of drafts.filter((draft) => !isHere(draft)))
+      this.record({ ...stored, draft: rejectDraft(store.rejected, stored.draft, MOVED) });
+    rejectAll(store, this.copy.foreign, OTHER_SERVER);
     this.copy.inbox.read((message) => {
       if (message.type === 'storage') store.setStorage(message.storage);
       if (message.type === 'long') this.refresh(store).catch(report);
@@ -322,6 +324,13 @@ export class Device implements RowSource, Journal {
   private record(record: LogRecord): void {
     this.copy.port.send(recordMessage(record));
   }
+}
+
+/** Lists stored mutations that must not be sent to this project. */
+function rejectAll({ rejected }: LiveStore, pushes: readonly StoredPush[], reason: Rejection): void {
+  const typing = new UnsentTyping();
+  for (const push of pushes) typing.add(push);
+  for (const push of pushes) rejected.addPush(push, reason, typing.series.get(push.series ?? ''));
 }
 
 /** The project that is stored on the device may have lost its name to another one. */

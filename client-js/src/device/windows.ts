@@ -2,7 +2,7 @@
  * Keeps all windows in step in which one user has opened a project. They tell each other directly what the user does,
  * so it also works offline, and a window that is frozen or killed does not hold up the others.
  */
-import type { MutationId, RowSelection } from '../api.js';
+import type { MutationId, RejectedEdit, RejectedEdits, RowSelection } from '../api.js';
 import { Callbacks } from '../callbacks.js';
 import type { Clients } from '../core/core-types.js';
 import type { WindowChannel } from '../store/plugin-host.js';
@@ -142,7 +142,7 @@ export class Windows {
           connection.windowOpened();
           selection.windowOpened();
           this.broadcast({ type: 'pushes', pushes: outbox.stored });
-          for (const edit of store.rejected.list) this.broadcast({ type: 'rejected', edit });
+          for (const edit of sharedEdits(store.rejected)) this.broadcast({ type: 'rejected', edit });
           break;
         default:
           list(message);
@@ -179,11 +179,11 @@ export class Windows {
     { rejected }: LiveStore,
     record: (listed: RejectedRecord) => void,
   ): (listed: RejectedRecord) => void {
-    let known = new Set(rejected.list.map(({ id }) => id));
+    let known = new Set(sharedEdits(rejected).map(({ id }) => id));
     rejected.subscribe(() => {
       const before = known;
-      known = new Set(rejected.list.map(({ id }) => id));
-      const added = rejected.list
+      known = new Set(sharedEdits(rejected).map(({ id }) => id));
+      const added = sharedEdits(rejected)
         .filter(({ id }) => !before.has(id))
         .map((edit): RejectedRecord => ({ type: 'rejected', edit }));
       const dropped = [...before].filter((id) => !known.has(id)).map((id): RejectedRecord => ({ type: 'dropped', id }));
@@ -202,4 +202,9 @@ export class Windows {
       rejected.show(listed.type === 'dropped' ? others : [...others, listed.edit]);
     };
   }
+}
+
+/** Each window lists the rejected uploads itself, from the stored assets. */
+function sharedEdits({ list }: RejectedEdits): RejectedEdit[] {
+  return list.filter(({ upload }) => upload === undefined);
 }

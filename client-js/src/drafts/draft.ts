@@ -11,6 +11,7 @@ import type {
   Sent,
   Tree,
   Transaction,
+  TypedText,
   Unsubscribe,
   WriteOptions,
 } from '../api.js';
@@ -31,6 +32,7 @@ export interface DraftState {
   changes: WireChange[];
   /** The stamp of the contract whose names the changes have. */
   contract?: string | undefined;
+  typed?: TypedText[] | undefined;
   /** The mutation with which it was saved. */
   saved?: MutationId | undefined;
 }
@@ -48,7 +50,7 @@ export interface DraftMessage extends DraftState {
 /** A closed draft has no content. */
 export type StoredDraft = Pick<DraftMessage, 'shared' | 'state'> & Partial<DraftMessage>;
 
-export type DraftContent = Pick<DraftState, 'changes' | 'contract'>;
+export type DraftContent = Pick<DraftState, 'changes' | 'contract' | 'typed'>;
 
 /** What a draft needs from `Drafts`. */
 export interface DraftOwner {
@@ -91,6 +93,8 @@ export class LocalDraft implements Draft {
    */
   readonly invalid = new Map<string, ValidationError>();
   shared: SharedRevision | undefined;
+  /** The shared texts after typing in this draft. Those whose update was reverted do not count. */
+  typed: readonly TypedText[] = [];
   /** The draft's content when it was saved, kept until the server has answered. */
   lastState: DraftState = { scope: [], changes: [] };
 

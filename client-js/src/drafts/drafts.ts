@@ -10,7 +10,7 @@ import type {
   Transaction,
   WriteOptions,
 } from '../api.js';
-import { decodeChange, encodeChange, encodeKey, type WireChange } from '../capture/wire.js';
+import { decodeChange, encodeChange, encodeKey } from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
 import { pointerOf, storeLeaf } from '../contract/trees-to-rows.js';
 import { CannotApply } from '../core/core-errors.js';
@@ -29,6 +29,7 @@ import { idOf, operationOf, type Rejected } from '../store/rejected.js';
 import type { Rights } from '../store/rights.js';
 import { closing } from '../sync/revision.js';
 import { asStoreError } from '../store/transaction.js';
+import { typedIn, withWholeTexts } from '../store/typing.js';
 import type { WritePath } from '../store/writing.js';
 import { cellPath, shown } from '../store/cells.js';
 
@@ -80,8 +81,10 @@ export class Drafts implements DraftOwner {
   }
 
   /** Opens a draft with the changes of a rejected edit. */
-  reopen(changes: WireChange[], contract: string | undefined, options: DraftOptions): LocalDraft {
-    return this.added(new LocalDraft(this, this.restore({ changes, contract }), [], options, undefined));
+  reopen(content: DraftContent, options: DraftOptions): LocalDraft {
+    const draft = new LocalDraft(this, this.restore(content), [], options, undefined);
+    draft.typed = content.typed ?? [];
+    return this.added(draft);
   }
 
   /** A rejected draft was reopened, so its edit leaves the list. */
@@ -94,13 +97,19 @@ export class Drafts implements DraftOwner {
     return shared && this.open.find((one) => one.shared?.id === shared.id || (name !== undefined && one.name === name));
   }
 
-  state({ core: id, scope, name, shared }: LocalDraft): DraftState {
+  state({ core: id, scope, name, shared, typed }: LocalDraft): DraftState {
     const { core } = this;
     const changes = core
       .draft(id)
       .contents()
       .map((change) => encodeChange(change, core.tables.get(change[1])?.types ?? new Map()));
-    return { ...defined({ name, shared }), scope: [...scope], changes, contract: this.contract.stamp };
+    return {
+      ...defined({ name, shared }),
+      scope: [...scope],
+      changes,
+      contract: this.contract.stamp,
+      typed: typedIn(changes, typed),
+    };
   }
 
   edit(draft: LocalDraft, fn: (t: Transaction) => void): () => string[] {
@@ -141,10 +150,16 @@ export class Drafts implements DraftOwner {
       origin: 'draft',
       options: { missing: 'skip', ...options },
       draft: draft.core,
+      typing: { typed: draft.lastState.typed },
       revision: draft.shared && closing(draft.shared),
       closed: () => this.closed(draft),
     })?.sent;
-    if (lost.length > 0) this.host.rejected.lost(unapplied, { code, message, errors });
+    if (lost.length > 0)
+      this.host.rejected.addLost(
+        unapplied.map(({ operation }) => operation),
+        { code, message, errors },
+        draft.typed,
+      );
     this.changed.emit();
     return sent;
   }
@@ -153,6 +168,7 @@ export class Drafts implements DraftOwner {
     this.host.writing.mustBeWritable();
     this.host.step(() => {
       const edited = this.core.saveInto(draft.core, parent.core);
+      parent.typed = [...parent.typed, ...draft.typed];
       this.closed(draft);
       return edited;
     });
@@ -179,9 +195,12 @@ export class Drafts implements DraftOwner {
       });
   }
 
-  lost({ core: id }: LocalDraft): LostEdit[] {
-    return this.core.draft(id).unapplied.flatMap(({ operation, error }) =>
-      this.places(operation).map(({ path, column }) => ({
+  lost({ core: id, typed }: LocalDraft): LostEdit[] {
+    const errors = new Map(this.core.draft(id).unapplied.map(({ operation, error }) => [operation, error]));
+    return withWholeTexts(this.host.loaded, [...errors.keys()], typed).flatMap((operation) => {
+      const error =
+        errors.get(operation) ?? new CannotApply('not_found', 'this shared text no longer exists, or is not loaded');
+      return this.places(operation).map(({ path, column }) => ({
         path,
         value:
           column === undefined
@@ -189,8 +208,8 @@ export class Drafts implements DraftOwner {
             : shown(this.contract.tables.get(operation[1]), column, operation[3]![column]!),
         code: error instanceof CannotApply ? error.code : 'failed',
         message: error.message,
-      })),
-    );
+      }));
+    });
   }
 
   /** The validation errors that saving the draft now would cause. */

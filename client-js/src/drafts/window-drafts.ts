@@ -3,9 +3,11 @@
  * at most once per frame, and the newest content wins. Closing a window closes no drafts. Every window also stores them
  * on the device, for later pages.
  */
-import type { Draft } from '../api.js';
+import type { Draft, Rejection } from '../api.js';
 import { decodeKey, withoutOldValues, type WireChange } from '../capture/wire.js';
-import { guarded } from '../reactive/reactive.js';
+import { defined } from '../defined.js';
+import { StoreError } from '../errors.js';
+import type { Rejected } from '../store/rejected.js';
 import { LocalDraft, type DraftMessage, type StoredDraft } from './draft.js';
 import type { Drafts } from './drafts.js';
 import { Throttle } from '../store/throttle.js';
@@ -42,6 +44,18 @@ export function followDrafts(
     own.flush();
     stop();
   });
+}
+
+/** Lists a stored draft that cannot be opened. Returns the state to store in its place. */
+export function rejectDraft(
+  rejected: Rejected,
+  { shared, changes = [], contract, typed }: StoredDraft,
+  reason: Rejection,
+): StoredDraft {
+  const mutation = { changes: changes.map(withoutOldValues), ...defined({ contract }) };
+  if (changes.length > 0) rejected.add(mutation, reason, `${shared.id}/${shared.counter}`, typed);
+  // A window with other rights may still have it open. Its next edit is newer than this.
+  return { shared: { id: shared.id, counter: shared.counter + 1, client: '' }, state: 'cancelled' };
 }
 
 /**
@@ -98,9 +112,18 @@ class WindowDrafts {
     channel.listen(DRAFTS, (data) => this.receive(data as DraftMessage | typeof ASK));
   }
 
-  /** Opens the drafts of earlier pages. */
+  /** Opens the drafts of earlier pages, or else lists them as rejected. */
   restore(stored: readonly DraftMessage[]): void {
-    for (const message of stored) guarded(() => this.show(message, this.drafts.find(message)));
+    const { rights, rejected } = this.drafts.host;
+    for (const message of stored) {
+      try {
+        rights.mustAllowAny();
+        this.show(message, this.drafts.find(message));
+      } catch (error) {
+        const code = error instanceof StoreError ? error.code : 'failed';
+        this.record(rejectDraft(rejected, message, { code, message: (error as Error).message, errors: [] }));
+      }
+    }
   }
 
   /** Sends and stores all changes now. */
@@ -135,6 +158,9 @@ class WindowDrafts {
   }
 
   private increment(draft: LocalDraft): void {
+    // A window that could not open the draft may have listed it, but it lives on here.
+    const { rejected } = this.drafts.host;
+    for (const { id } of rejected.list) if (id.startsWith(`${draft.shared!.id}/`)) rejected.drop(id);
     const { id, counter } = draft.open ? draft.shared! : closing(draft.shared!);
     draft.shared = { id, counter: counter + 1, client: this.client };
   }
@@ -219,7 +245,10 @@ class WindowDrafts {
     return draft;
   }
 
-  private apply(draft: LocalDraft, { state, changes, contract, scope, invalid, rejection, saved }: DraftMessage): void {
+  private apply(
+    draft: LocalDraft,
+    { state, changes, contract, scope, invalid, rejection, saved, typed = [] }: DraftMessage,
+  ): void {
     const { open } = draft;
     this.sentStates.set(draft, state);
     draft.state = state;
@@ -227,7 +256,8 @@ class WindowDrafts {
     for (const [path, each] of invalid) draft.invalid.set(path, each);
     Object.assign(draft, {
       rejection,
-      lastState: { scope, changes: state === 'rejected' ? changes : [], contract, saved },
+      typed,
+      lastState: { scope, changes: state === 'rejected' ? changes : [], contract, saved, typed },
     });
     if (state !== 'open') {
       if (open) this.drafts.cancel(draft);

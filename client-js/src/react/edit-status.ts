@@ -33,6 +33,7 @@ const en = {
   >,
   saving: 'Saving',
   waiting: (count: number) => (count === 1 ? '1 edit is not sent yet' : `${count} edits are not sent yet`),
+  uploading: (count: number) => (count === 1 ? '1 upload is not finished' : `${count} uploads are not finished`),
   storage: {
     device: 'kept on this device',
     session: 'kept until you close the browser',
@@ -40,15 +41,19 @@ const en = {
   },
   rejected: (count: number) => (count === 1 ? '1 edit was not accepted' : `${count} edits were not accepted`),
   reasons: {
-    not_found: 'The object was removed. If it is restored, you can try again.',
+    not_found: 'The object was removed or is not loaded. If it returns, you can try again.',
     contract_changed: 'The application was updated, and this edit no longer fits.',
     forbidden: 'You may not edit this.',
     outside_selection: 'This affects a part of the project that is not loaded. Load it, then try again.',
     conflict: 'Another user changed it first.',
+    text_reset: 'The text was reset. Trying again replaces it with this one.',
   } as Record<string, string>,
   error: ({ message }: ErrorLike) => message,
   change: { inserted: ' (added)', updated: '', deleted: ' (removed)' },
+  notUploaded: ' (not uploaded)',
   retry: 'Try again',
+  retryValid: 'Save what is still valid',
+  noneValid: 'Nothing more can be saved automatically.',
   edit: 'Edit',
   copy: 'Copy',
   copied: 'Copied',
@@ -61,18 +66,23 @@ const zh: typeof en = {
   denied: { forbidden: '无权访问', not_found: '无权访问', invalid_link: '此链接已失效' },
   saving: '正在保存',
   waiting: (count) => `${count} 项修改尚未发送`,
+  uploading: (count) => `${count} 项上传尚未完成`,
   storage: { device: '已保存在本机', session: '保留至关闭浏览器', memory: '关闭此页面后将丢失' },
   rejected: (count) => `${count} 项修改未被接受`,
   reasons: {
-    not_found: '对象已被删除；恢复后可以重试。',
+    not_found: '对象已被删除或未加载；恢复后可以重试。',
     contract_changed: '应用已更新，这项修改不再适用。',
     forbidden: '你无权编辑此内容。',
     outside_selection: '这项修改涉及未加载的内容；加载后可以重试。',
     conflict: '其他人已先修改。',
+    text_reset: '文本已被重置。重试会用以下内容替换它。',
   },
   error: errorMessage,
   change: { inserted: '（新增）', updated: '', deleted: '（删除）' },
+  notUploaded: '（未上传）',
   retry: '重试',
+  retryValid: '保存仍然有效的部分',
+  noneValid: '没有可以自动保存的内容。',
   edit: '编辑',
   copy: '复制',
   copied: '已复制',
@@ -100,15 +110,15 @@ const BUTTON: CSSProperties = {
 };
 
 /**
- * The state of the connection, how many edits wait and where they are kept, and how many were rejected. Screen readers
+ * The state of the connection, how many edits and uploads wait, and how many were rejected. Screen readers
  * announce a new state and rejected edits, but not each edit.
  */
 export function SyncStatus({ language, style, ...attributes }: EditsProps): ReactElement {
   const texts = textsFor(language);
-  const { connection, pending, storage, error } = useStatus();
+  const { connection, pending, uploads, storage, error } = useStatus();
   const rejected = groupEdits(useRejected()).length;
-  const isSaving = useDelayed(connection === 'online' && pending > 0);
-  const isWaiting = pending > 0 && (connection !== 'online' || isSaving);
+  const isSaving = useDelayed(connection === 'online' && pending + uploads > 0);
+  const isWaiting = pending + uploads > 0 && (connection !== 'online' || isSaving);
   const denied = connection === 'offline' ? texts.denied[error?.code ?? ''] : undefined;
   return h(
     'span',
@@ -123,7 +133,8 @@ export function SyncStatus({ language, style, ...attributes }: EditsProps): Reac
       },
     }),
     h('span', { role: 'status' }, denied ?? (isSaving ? texts.saving : texts.connection[connection])),
-    isWaiting && h('span', null, `${texts.waiting(pending)} · ${texts.storage[storage]}`),
+    isWaiting && pending > 0 && h('span', null, `${texts.waiting(pending)} · ${texts.storage[storage]}`),
+    isWaiting && uploads > 0 && h('span', null, texts.uploading(uploads)),
     h('span', { role: 'status' }, rejected > 0 && texts.rejected(rejected)),
   );
 }
@@ -161,6 +172,8 @@ export function RejectedEditList({
   const section = useRef<HTMLElement>(null);
   if (list.length === 0) return null;
   const title = texts.rejected(list.length);
+  const changes = list.flatMap((edits) => edits.at(-1)!.changes);
+  const hasParts = changes.length > 1 || changes.some(({ values }) => Object.keys(values).length > 1);
   // The button that had the focus disappears together with its edit.
   const done = (): void => section.current?.focus();
   return h(
@@ -172,6 +185,26 @@ export function RejectedEditList({
       { style: { listStyle: 'none', margin: 0, padding: 0 } },
       list.map((edits) => h(Edit, { key: edits[0]!.id, edits, texts, onEdit, done })),
     ),
+    hasParts && h(RetryValid, { texts, done }),
+  );
+}
+
+function RetryValid({ texts, done }: { texts: typeof en; done: () => void }): ReactElement {
+  const { rejected } = useStore();
+  const [message, setMessage] = useState('');
+  const onClick = (): void => {
+    try {
+      setMessage(rejected.retryValid().length === 0 ? texts.noneValid : '');
+      done();
+    } catch (error) {
+      setMessage(texts.error(error as Error));
+    }
+  };
+  return h(
+    'div',
+    { style: { ...ROW, borderTop: LINE, marginTop: '0.6em', paddingTop: '0.6em' } },
+    h('button', { type: 'button', style: BUTTON, onClick }, texts.retryValid),
+    h('span', { role: 'status' }, message),
   );
 }
 
@@ -182,8 +215,11 @@ function groupEdits(list: readonly RejectedEdit[]): RejectedEdit[][] {
   for (const edit of list) {
     const { changes } = edit;
     const values = changes.flatMap((change) => Object.values(change.values));
+    // Typing in a shared text needs the edits before it.
     const text =
-      changes.length === 1 && values.length === 1 && typeof values[0] === 'string' ? textOf(edit, en) : undefined;
+      !edit.typed && changes.length === 1 && values.length === 1 && typeof values[0] === 'string'
+        ? textOf(edit, en)
+        : undefined;
     if (before !== undefined && text?.startsWith(before)) groups.at(-1)!.push(edit);
     else groups.push([edit]);
     before = text;
@@ -270,7 +306,8 @@ function Edit({
 }
 
 /** The content of an edit, as it is shown and copied. */
-function textOf({ changes, mutation: { call, args = {} } }: RejectedEdit, texts: typeof en): string {
+function textOf({ changes, upload, mutation: { call, args = {} } }: RejectedEdit, texts: typeof en): string {
+  if (upload !== undefined) return upload.paths.map((path) => path + texts.notUploaded).join('\n');
   if (call !== undefined) return `${call} ${JSON.stringify(args)}`;
   return changes
     .map(({ change, path, values }) =>

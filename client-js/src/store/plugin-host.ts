@@ -55,9 +55,11 @@ export interface PluginHost {
   /** @internal */
   readonly localDrafts: Drafts;
   /** @internal */
-  readonly outbox: Pick<Outbox, 'stored'>;
+  readonly outbox: Pick<Outbox, 'stored' | 'client' | 'typing'>;
   /** @internal */
-  readonly rejected: Pick<Rejected, 'add'>;
+  readonly rejected: Pick<Rejected, 'add' | 'addUpload' | 'removeUpload'>;
+  /** @internal */
+  setUploads(count: number): void;
   /** @internal */
   readonly subscriptions: Pick<Subscriptions, 'reactive'>;
 }

@@ -4,11 +4,13 @@ import type {
   DraftOptions,
   Expectation,
   MutationId,
+  Outcome,
   Rejection,
   RejectedEdit,
   RejectedEdits,
   Sent,
   Tree,
+  TypedText,
   Unsubscribe,
   WriteOptions,
 } from '../api.js';
@@ -22,7 +24,6 @@ import {
   type WireChange,
 } from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
-import type { UnappliedEdit } from '../core/core-draft.js';
 import type { Operation, Rename, Writer } from '../core/core-types.js';
 import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
@@ -30,7 +31,11 @@ import { Callbacks } from '../callbacks.js';
 import type { LoadedProject } from './loaded.js';
 import type { WritePath } from './writing.js';
 import type { Platform } from '../sync/platform.js';
+import type { StoredPush } from '../sync/outbox.js';
+import type { TypingSeries } from '../sync/unsent-typing.js';
 import { cellPath, shown } from './cells.js';
+import { typedIn, withWholeTexts } from './typing.js';
+import { writeValidPart } from './valid-part.js';
 
 /** A decoded mutation message without its type and id. */
 export type Mutation = RejectedEdit['mutation'];
@@ -39,44 +44,88 @@ export interface RejectedHost {
   readonly loaded: LoadedProject;
   readonly platform: Platform;
   readonly writing: WritePath;
-  readonly localDrafts: { reopen(changes: WireChange[], contract: string | undefined, options: DraftOptions): Draft };
+  readonly localDrafts: {
+    reopen(content: { changes: WireChange[]; typed: TypedText[] | undefined }, options: DraftOptions): Draft;
+  };
 }
+
+/** What the list can do with an upload that the server has refused. */
+export interface RejectedUpload {
+  retry(): Promise<void>;
+  discard(): void;
+}
+
+/** The reason for operations that the server has skipped. */
+export const ROW_GONE = {
+  code: 'not_found',
+  message: 'the row was deleted or left your scope before this edit arrived',
+};
+/** A retry would replace a whole text, or could apply an edit twice. */
+const NEEDS_DECISION = ['text_reset', 'expired_id'];
 
 const CHANGES = { i: 'inserted', s: 'inserted', u: 'updated', d: 'deleted' } as const;
 
 export class Rejected implements RejectedEdits {
   list: readonly RejectedEdit[] = [];
+  private readonly uploads = new WeakMap<RejectedEdit, RejectedUpload>();
   private readonly callbacks = new Callbacks<[]>();
 
   constructor(private readonly host: RejectedHost) {}
 
   retry(id: string): Sent {
-    const { mutation, tag } = this.find(id);
-    const { changes = [], call, args = {}, missing, expect, contract } = mutation;
-    const { loaded, writing } = this.host;
-    const present = loaded.present(contract);
-    const options: WriteOptions = defined({ tag, missing, expect: expect?.map((one) => expectationOf(one, present)) });
-    const edit = (writer: Writer): void => writer.applyAll(changes.map(operationOf).map(present));
+    const edit = this.find(id);
+    const { call, args = {} } = edit.mutation;
+    if (edit.upload !== undefined) return this.retryUpload(this.uploads.get(edit)!);
+    const operations = this.operationsOf(edit);
+    if (this.deletesUnloaded(operations))
+      throw new StoreError(
+        'not_found',
+        'the rows to delete are not loaded; they were deleted or are outside your scope',
+      );
     const sent =
       call === undefined
-        ? (writing.write({ origin: 'local', options, edit })?.sent ?? writing.noOp())
-        : writing.call(call, args);
+        ? this.write(edit, (writer) => writer.applyAll(operations))
+        : this.host.writing.call(call, args);
     this.drop(id);
     return sent;
   }
 
+  retryValid(ids?: readonly string[]): Sent[] {
+    this.host.writing.mustBeWritable();
+    const chosen = new Set(ids);
+    const rests = new Map<string, RejectedEdit[]>();
+    const sent: Sent[] = [];
+    try {
+      for (const edit of this.list) {
+        if ((ids !== undefined && !chosen.has(edit.id)) || NEEDS_DECISION.includes(edit.reason.code)) continue;
+        const operations = this.operationsOf(edit);
+        if (this.deletesUnloaded(operations)) continue;
+        const part = writeValidPart(this.host.loaded, operations, (apply) => this.write(edit, apply));
+        if (part === undefined) continue;
+        sent.push(part.sent);
+        const rest = { changes: this.encode(part.left), ...defined({ tag: edit.tag }) };
+        rests.set(edit.id, part.left.length === 0 ? [] : [this.describe(rest, edit.reason, undefined, edit.typed)]);
+      }
+    } finally {
+      this.show(this.list.flatMap((edit) => rests.get(edit.id) ?? [edit]));
+    }
+    return sent;
+  }
+
   edit(id: string, options: DraftOptions = {}): Draft {
-    const {
-      mutation: { changes, contract },
-    } = this.find(id);
-    if (changes === undefined) throw invalid('a call of a server function cannot be edited as a draft');
-    const draft = this.host.localDrafts.reopen(changes.map(withoutOldValues), contract, options);
+    const edit = this.find(id);
+    if (edit.mutation.changes === undefined)
+      throw invalid('an upload or a call of a server function cannot be edited as a draft');
+    const changes = this.encode(this.operationsOf(edit)).map(withoutOldValues);
+    const draft = this.host.localDrafts.reopen({ changes, typed: edit.typed }, options);
     this.drop(id);
     return draft;
   }
 
   drop(id: string): void {
-    this.show(this.list.filter((one) => one.id !== id));
+    const edit = this.list.find((one) => one.id === id);
+    if (edit !== undefined) this.uploads.get(edit)?.discard();
+    this.show(this.list.filter((one) => one !== edit));
   }
 
   subscribe(callback: () => void): Unsubscribe {
@@ -94,36 +143,118 @@ export class Rejected implements RejectedEdits {
     this.callbacks.clear();
   }
 
-  add(mutation: Mutation, reason: Rejection, id: string = this.host.platform.randomHex(32)): void {
-    const { contract } = this.host.loaded;
-    const present = this.host.loaded.present(mutation.contract);
-    const edit: RejectedEdit = {
+  add(mutation: Mutation, reason: Rejection, id?: string, typed?: readonly TypedText[]): void {
+    const edit = this.describe(mutation, reason, id, typed);
+    this.show([...this.list.filter((one) => one.id !== edit.id), edit]);
+  }
+
+  /** Lists a mutation of an outbox. A keystroke is listed together with the rest of its `series`, which builds on it. */
+  addPush(push: StoredPush, reason: Rejection, series?: TypingSeries): void {
+    const typed = series?.latest.typed;
+    if (series === undefined || typed === undefined)
+      return this.add(mutationOf(push.body), reason, idOf(push.id), push.typed);
+    // Other content gets another id, because windows and the device keep the first content of each.
+    const id = `${push.series} ${idOf(series.latest.id)}`;
+    const before = this.list.find((one) => one.id.startsWith(`${push.series} `));
+    if (before?.id === id) return;
+    const unsaved = [push, ...series.unanswered.values(), series.latest].flatMap(
+      ({ body }) => mutationOf(body).changes!,
+    );
+    const updates = new Map([...(before?.mutation.changes ?? []), ...unsaved].map((one) => [one[2].at(-1), one]));
+    // The only reference of an update is that to the row of its text.
+    const cause = before?.reason ?? (reason.code === 'reference' ? { ...reason, ...ROW_GONE } : reason);
+    const edit = this.describe({ ...mutationOf(push.body), changes: [...updates.values()] }, cause, id, typed);
+    this.show([...this.list.filter((one) => one !== before), edit]);
+  }
+
+  /** Lists operations of a draft that no longer apply. */
+  addLost(operations: readonly Operation[], reason: Rejection, typed: readonly TypedText[]): void {
+    this.add({ changes: this.encode(operations) }, reason, undefined, typed);
+  }
+
+  /** Lists an asset under its id, until `removeUpload` is called. The assets keep it on the device themselves. */
+  addUpload(upload: NonNullable<RejectedEdit['upload']>, reason: Rejection, actions: RejectedUpload): void {
+    if (this.list.some(({ id }) => id === upload.id)) return;
+    const edit = { ...this.describe({}, reason, upload.id), upload };
+    this.uploads.set(edit, actions);
+    this.show([...this.list, edit]);
+  }
+
+  removeUpload(id: string): void {
+    this.show(this.list.filter(({ upload }) => upload?.id !== id));
+  }
+
+  private describe(
+    mutation: Mutation,
+    reason: Rejection,
+    id = this.host.platform.randomHex(32),
+    texts?: readonly TypedText[],
+  ): RejectedEdit {
+    const { loaded, platform } = this.host;
+    const { contract } = loaded;
+    const operations = (mutation.changes ?? []).map(operationOf).map(loaded.present(mutation.contract));
+    const typed = typedIn(operations, texts);
+    return plain({
       id,
-      at: this.host.platform.timers.now(),
+      at: platform.timers.now(),
       reason,
       mutation: mutation.changes ? { contract: contract.stamp, ...mutation } : mutation,
-      changes: (mutation.changes ?? []).map((change) => changeOf(contract, present(operationOf(change)))),
-      ...defined({ tag: mutation.tag }),
-    };
-    this.show([...this.list.filter((one) => one.id !== id), plain(edit)]);
+      changes: withWholeTexts(loaded, operations, typed)
+        .filter(([op, table]) => op !== 'd' || !contract.tables.get(table)?.text)
+        .map((operation) => changeOf(contract, operation)),
+      ...defined({ tag: mutation.tag, typed }),
+    });
   }
 
-  /** Records the operations of a mutation that missed their rows. */
-  skipped(mutation: Mutation, id: MutationId): void {
-    const present = this.host.loaded.present(mutation.contract);
-    const message = 'the row was deleted or left your scope before this edit arrived';
-    const errors = mutation.changes!.map(([, table, key]) => ({ message, table: present(['d', table, []])[1], key }));
-    this.add(mutation, { code: 'not_found', message, errors }, idOf(id));
+  /**
+   * What a retry writes. Typing is sent as the same updates, which keeps its formatting and what others have typed.
+   * Only a text that can no longer take them is written as a whole.
+   */
+  private operationsOf({ mutation: { changes = [], contract }, typed, reason }: RejectedEdit): Operation[] {
+    const { loaded } = this.host;
+    const { tables } = loaded.contract;
+    const reset = reason.code === 'text_reset' ? reason.errors.map(({ path }) => loaded.find(path ?? '')?.path) : [];
+    const needsWhole = ([, table, key, now]: Operation, [, updates]: Operation): boolean =>
+      !tables.has(updates) || reset.includes(cellPath(loaded.contract, table, key, Object.keys(now!)[0]));
+    const isSaved = ([op, table, key]: Operation): boolean =>
+      op === 'i' && tables.get(table)?.text !== undefined && typeof loaded.core.rowBelowDrafts(table, key) === 'object';
+    const operations = changes.map(operationOf).map(loaded.present(contract));
+    return withWholeTexts(loaded, operations, typed, needsWhole).filter((operation) => !isSaved(operation));
   }
 
-  /** Records edits that a draft could not send because they no longer applied. */
-  lost(edits: readonly UnappliedEdit[], reason: Rejection): void {
-    const { core, contract } = this.host.loaded;
-    const changes = edits.map(
-      ({ operation }) =>
-        encodeChange(operation, core.tables.get(operation[1])?.types ?? new Map()).slice(0, 4) as WireChange,
-    );
-    this.add({ contract: contract.stamp, changes }, reason);
+  /** Such a retry would change nothing here, and so look as if it had succeeded. */
+  private deletesUnloaded(operations: readonly Operation[]): boolean {
+    const { core, scope } = this.host.loaded;
+    const misses = ([op, table, key]: Operation): boolean =>
+      op === 'd' && core.rowBelowDrafts(table, key) === undefined;
+    return scope.signature !== undefined && operations.length > 0 && operations.every(misses);
+  }
+
+  private write(
+    { mutation: { missing, expect, contract }, tag, typed }: RejectedEdit,
+    edit: (writer: Writer) => void,
+  ): Sent {
+    const { loaded, writing } = this.host;
+    const present = loaded.present(contract);
+    const options: WriteOptions = defined({ tag, missing, expect: expect?.map((one) => expectationOf(one, present)) });
+    return writing.write({ origin: 'local', options, edit, typing: { typed } })?.sent ?? writing.noOp();
+  }
+
+  private retryUpload(upload: RejectedUpload): Sent {
+    const { id, confirmed } = this.host.writing.noOp();
+    const { version } = this.host.loaded.core;
+    const refused = ({ code, message, errors }: StoreError): Outcome => ({
+      kind: 'rejected',
+      id,
+      version,
+      rejection: { code, message, errors },
+    });
+    return { id, confirmed: upload.retry().then(() => confirmed, refused) };
+  }
+
+  private encode(operations: readonly Operation[]): WireChange[] {
+    const { tables } = this.host.loaded.core;
+    return operations.map((one) => encodeChange(one, tables.get(one[1])?.types ?? new Map()).slice(0, 4) as WireChange);
   }
 
   private find(id: string): RejectedEdit {

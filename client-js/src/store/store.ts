@@ -23,12 +23,13 @@ import type { Contract } from '../contract/model.js';
 import { renamedSelection } from '../contract/renames.js';
 import { defined } from '../defined.js';
 import { withPaths } from '../paths/error-paths.js';
-import { changedPaths } from '../paths/build-paths.js';
+import { encodeKey } from '../capture/wire.js';
+import { cellPath } from './cells.js';
 import type { DescribeChange } from '../reactive/reactive.js';
 import { Subscriptions, type PathCallback, type QueryCallback, type RowsCallback } from '../reactive/subscriptions.js';
 import { ServerConnection, type ConnectionListener, type FeedPosition } from '../sync/connection.js';
 import type { Http } from '../sync/http.js';
-import type { Accepted, Answer, Identity } from '../sync/server-messages.js';
+import type { Answer, Identity } from '../sync/server-messages.js';
 import type { Outbox, StoredPush } from '../sync/outbox.js';
 import type { Platform } from '../sync/platform.js';
 import { mustFit } from '../sync/text.js';
@@ -41,7 +42,7 @@ import { PLUGIN_HOST, type PluginHost, type WindowChannel } from './plugin-host.
 import { StorePresence } from './presence.js';
 import { query, rejectWriting } from '../reactive/queries.js';
 import { aboutBatch, hitsOf, isOf } from './change-origin.js';
-import { Rejected, mutationOf, operationOf, idOf } from './rejected.js';
+import { Rejected, ROW_GONE, mutationOf, operationOf, idOf } from './rejected.js';
 import { Reload } from './reload.js';
 import type { OpenedProject, RowSource } from './row-source.js';
 import { Rights } from './rights.js';
@@ -75,7 +76,7 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
   readonly rejected: Rejected;
   /** Actions that wait until the changefeed has reached a version. */
   private waiting: { version: number; act: () => void }[] = [];
-  private reported: Pick<Status, 'connection' | 'error' | 'storage'> & Identity;
+  private reported: Pick<Status, 'connection' | 'error' | 'storage' | 'uploads'> & Identity;
   readonly connection: ServerConnection;
   private readonly reloading: Reload;
   private readonly source: RowSource;
@@ -95,7 +96,7 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
     this.channel = channel;
     this.connection = new ServerConnection(platform, http, loaded.project, outbox, this);
     this.reloading = new Reload(this, source, platform.timers);
-    this.reported = { connection: 'connecting', storage: 'memory', ...identity };
+    this.reported = { connection: 'connecting', storage: 'memory', uploads: 0, ...identity };
     this.subscriptions = new Subscriptions(
       () => this.loaded,
       (fn) => platform.frame(fn),
@@ -284,6 +285,12 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
     this.runDue();
   }
 
+  setUploads(uploads: number): void {
+    if (uploads === this.reported.uploads || this.closed) return;
+    this.reported = { ...this.reported, uploads };
+    this.onStatus.emit(this.status);
+  }
+
   // Interfaces for the store's own parts.
 
   get rights(): Rights {
@@ -372,7 +379,7 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
     this.loaded.core.position.digest = digest;
     if (commits.length > 0) this.applied.emit(commits);
     for (const { id, v, skipped = [] } of commits.filter((commit) => isOf(commit, own)))
-      this.accept({ kind: 'committed', id: id!, version: v, skipped });
+      this.settle({ kind: 'committed', id: id!, version: v, skipped });
     this.rebased(rebased, commits.length > 0 ? aboutBatch(commits, own) : () => ({ origin: 'rebase' }));
     this.runDue();
     this.onStatus.emit(this.status);
@@ -380,39 +387,49 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
     this.reloading.trusted();
   }
 
-  /** Resolves a mutation and lists its skipped operations. Returns false if it was answered before. */
-  private accept({ skipped, ...outcome }: Accepted): boolean {
-    const push = this.outbox.get(outcome.id);
-    if (push === undefined || skipped.length === 0) return this.outbox.answer(outcome) !== undefined;
-    const mutation = mutationOf(push.body);
-    const changes = skipped.map((index) => mutation.changes![index]!);
-    const rows = changes.map(operationOf).map(this.loaded.present(mutation.contract));
-    const paths = rows.flatMap(([, table, key]) => changedPaths(this.model, [['d', table, key, null, {}]]));
-    this.outbox.answer({ ...outcome, skipped: paths });
-    if (!push.undo) this.rejected.skipped({ ...mutation, changes }, outcome.id);
-    return true;
-  }
-
   answered(answer: Answer): void {
     // A subscriber may have closed the store before this action was due.
     if (this.closed) return;
-    if (answer.kind === 'rejected') return this.reject(answer);
-    if (answer.version > this.loaded.core.version) return this.atVersion(answer.version, () => this.answered(answer));
-    if (!this.accept(answer) || this.closed) return;
-    this.rebased(this.loaded.core.receive([], [answer.id]), () => ({ origin: 'rebase' }));
+    const isRejected = answer.kind === 'rejected';
+    // Other windows report their own rejections.
+    if (isRejected && this.outbox.isElsewhere(answer.id)) return;
+    if (!isRejected && answer.version > this.loaded.core.version)
+      return this.atVersion(answer.version, () => this.answered(answer));
+    if (!this.outbox.isWaiting(answer.id)) return this.settle(answer);
+    // The rows come first, because a subscriber of the list may retry the edit at once.
+    const rebased = this.loaded.core.receive([], [answer.id]);
+    this.settle(answer);
+    if (this.closed) return;
+    this.rebased(rebased, () => ({ origin: 'rebase' }));
+    if (isRejected) this.onRejected.emit(answer);
     this.onStatus.emit(this.status);
   }
 
-  private reject(outcome: RejectedOutcome): void {
-    // Other windows report their own rejections.
-    if (this.outbox.isElsewhere(outcome.id)) return;
-    outcome.rejection.errors = withPaths(this.loaded.contract, outcome.rejection.errors);
-    const push = this.outbox.answer(outcome);
-    if (push === undefined) return;
-    this.rebased(this.loaded.core.receive([], [outcome.id]), () => ({ origin: 'rebase' }));
-    if (!push.undo) this.rejected.add(mutationOf(push.body), outcome.rejection, idOf(outcome.id));
-    this.onRejected.emit(outcome);
-    this.onStatus.emit(this.status);
+  /** Takes a mutation out of the outbox, and lists all of it that the server has not saved (SPEC E10). */
+  private settle(answer: Answer): void {
+    const push = this.outbox.get(answer.id);
+    if (answer.kind === 'rejected') {
+      const series = this.outbox.typing.series.get(push?.series ?? '');
+      answer.rejection.errors = withPaths(this.model, answer.rejection.errors);
+      this.outbox.answer(answer);
+      if (push !== undefined && !push.undo) this.rejected.addPush(push, answer.rejection, series);
+      return;
+    }
+    const { skipped, ...outcome } = answer;
+    if (push === undefined || skipped.length === 0) return void this.outbox.answer(outcome);
+    const mutation = mutationOf(push.body);
+    const changes = skipped.map((index) => mutation.changes![index]!);
+    const errors = changes
+      .map(operationOf)
+      .map(this.loaded.present(mutation.contract))
+      .map(([, table, key]) => ({
+        message: ROW_GONE.message,
+        table,
+        key: encodeKey(key),
+        path: cellPath(this.model, table, key),
+      }));
+    this.outbox.answer({ ...outcome, skipped: errors.map(({ path }) => path) });
+    if (!push.undo) this.rejected.add({ ...mutation, changes }, { ...ROW_GONE, errors }, idOf(push.id));
   }
 
   peersChanged(peers: Record<string, Tree>, users: Record<string, Sender>): void {

@@ -8,6 +8,7 @@ import type { DescribeChange } from '../reactive/reactive.js';
 import type { Outbox } from '../sync/outbox.js';
 import type { Platform } from '../sync/platform.js';
 import { textOf } from '../sync/text.js';
+import type { Typing } from '../sync/unsent-typing.js';
 import { Callbacks } from '../callbacks.js';
 import type { LoadedProject } from './loaded.js';
 import { pushBody, validateOptions, withUpserts } from './push.js';
@@ -25,6 +26,8 @@ export interface WriteRequest {
   edit(writer: Writer): void;
   /** Chooses the order in which the server applies the changes. */
   arrange?(changes: Change[]): Change[];
+  /** @internal */
+  typing?: Typing;
 }
 
 /** A draft to send as one mutation. */
@@ -32,6 +35,7 @@ interface SaveRequest {
   origin: 'draft';
   options: WriteOptions;
   draft: DraftId;
+  typing: Typing;
   /** Stored with the mutation, so that other windows and later pages know that the draft is closed. */
   revision: SharedRevision | undefined;
   /** Called as soon as the draft is closed, before any subscriber. */
@@ -100,7 +104,10 @@ export class WritePath {
     }
 
     // 2. Keep it until the server answers: the outbox stores and resends it, and the core reapplies it after each commit.
-    const sent = this.outbox.add(body, origin === 'undo', isDraft ? request.revision : undefined);
+    const sent = this.outbox.add(body, origin === 'undo', {
+      ...request.typing,
+      draft: isDraft ? request.revision : undefined,
+    });
     core.addPending(sent.id, withUpserts(changes, upserts), { missing: options.missing, order: this.outbox.order });
 
     // 3. Send it.

@@ -6,10 +6,11 @@
 import type { MutationId, Outcome, Sent } from '../api.js';
 import { isSameId } from '../capture/wire.js';
 import type { SharedRevision } from './revision.js';
+import { UnsentTyping, type Typing } from './unsent-typing.js';
 import type { Clients } from '../core/core-types.js';
 
 /** What is needed to send a mutation again, also from another page. */
-export interface StoredPush {
+export interface StoredPush extends Typing {
   id: MutationId;
   /** The id of the project. Its name may since have been given to another project. */
   project: string;
@@ -39,6 +40,7 @@ interface Push extends StoredPush {
 
 export class Outbox {
   private readonly pushes: Push[] = [];
+  readonly typing = new UnsentTyping();
   private counter = 0;
   /** The highest `order` of all mutations. */
   order = 0;
@@ -80,7 +82,7 @@ export class Outbox {
     for (const push of fresh) {
       this.know(push.id[0]);
       this.order = Math.max(this.order, push.order);
-      this.pushes.push({ ...push, elsewhere, sent: false, answer: () => undefined });
+      this.insert({ ...push, elsewhere, sent: false, answer: () => undefined });
     }
     this.pushes.sort(byOrder);
     return fresh;
@@ -100,13 +102,13 @@ export class Outbox {
   }
 
   /** `body`: the encoded message without type and id. */
-  add(body: string, undo = false, draft?: SharedRevision): Sent {
+  add(body: string, undo = false, more: Pick<StoredPush, 'draft' | keyof Typing> = {}): Sent {
     const id: MutationId = [this.client, ++this.counter];
     let answer!: (outcome: Outcome) => void;
     const confirmed = new Promise<Outcome>((resolve) => (answer = resolve));
-    const push = { id, project: this.project, body, undo, order: ++this.order, draft };
+    const push = { id, project: this.project, body, undo, order: ++this.order, ...more };
     this.journal?.added(push);
-    this.pushes.push({ ...push, elsewhere: false, sent: false, answer });
+    this.insert({ ...push, elsewhere: false, sent: false, answer });
     return { id, confirmed };
   }
 
@@ -157,6 +159,7 @@ export class Outbox {
     const at = this.pushes.findIndex((push) => isSameId(push.id, id));
     const [push] = at < 0 ? [] : this.pushes.splice(at, 1);
     if (push !== undefined) this.journal?.answered(outcome);
+    if (push !== undefined) this.typing.remove(push);
     push?.answer(outcome);
     return push;
   }
@@ -172,6 +175,11 @@ export class Outbox {
 
   isElsewhere(id: MutationId): boolean {
     return this.find(id)?.elsewhere === true;
+  }
+
+  private insert(push: Push): void {
+    this.pushes.push(push);
+    this.typing.add(push);
   }
 
   private answered([client]: MutationId): number {

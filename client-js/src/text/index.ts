@@ -2,4 +2,4 @@
 export { openText, type SharedText, type TextOptions, type TextPath } from './shared-text.js';
 export { bindTextarea } from './textarea.js';
 export type { EditorSchema } from './unknown-attributes.js';
-export { watchTexts } from './unsent-typing.js';
+export { watchTexts } from './text-undo.js';

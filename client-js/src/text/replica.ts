@@ -94,6 +94,11 @@ export class Replica {
     });
   }
 
+  /** Whether the text has this update, but not the characters that it builds on. */
+  isCutOff(id: string): boolean {
+    return this.seen.has(id) && !this.applied.has(id);
+  }
+
   /** The next refresh removes the edits of the document that are not stored. */
   discardEdits(): void {
     this.hasDiscardedEdit = true;

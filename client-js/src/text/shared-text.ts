@@ -1,7 +1,8 @@
 /** An open shared text: stores each change of its Yjs document as a row (SPEC Y). */
 import * as Y from 'yjs';
-import type { Draft, PathOf, Registered, Rejection, Store, Tag, Transaction, Unsubscribe, ValueAt } from '../api.js';
+import type { Draft, PathOf, Registered, Rejection, Store, Tag, Unsubscribe, Value, ValueAt } from '../api.js';
 import { quoted } from '../capture/quote-sql.js';
+import { encodeKey } from '../capture/wire.js';
 import type { Table } from '../contract/model.js';
 import { StoreError, attempt, invalid } from '../errors.js';
 import { newId } from '../lists/move.js';
@@ -14,10 +15,12 @@ import { droppedNodes, isAutomatic, liveItem, type DroppedNode } from './editor-
 import { Replica } from './replica.js';
 import { textUndoOf, type TextUndo } from './text-undo.js';
 import { UnknownAttributes, type EditorSchema } from './unknown-attributes.js';
-import { unsentTypingOf, type UnsentTyping } from './unsent-typing.js';
 
 /** The tag of the commits with which the server deletes updates that it cannot merge. */
 const DISCARD_TAG = 'text-discarded';
+
+const RESET = { code: 'text_reset', message: 'the text was reset, or an earlier edit of it was rejected', errors: [] };
+const READ_ONLY = { code: 'forbidden', message: 'you may not edit this text, or it does not exist', errors: [] };
 
 /** The path of a property that holds a text. */
 export type TextPath<P, K extends string> = PathOf<P, K> &
@@ -75,7 +78,6 @@ export class OpenText implements SharedText {
   private readonly host: PluginHost;
   private readonly replica: Replica;
   private readonly undo: TextUndo;
-  private readonly unsent: UnsentTyping;
   private readonly unknownAttributes: UnknownAttributes | undefined;
   private readonly changed = new Callbacks<[]>();
   private readonly replaced = new Callbacks<[]>();
@@ -83,8 +85,6 @@ export class OpenText implements SharedText {
   private readonly cleanup: Unsubscribe[];
   /** The last place that the contract had for the text. */
   private place: LeafPlace | undefined;
-  /** At the last refresh. */
-  private status = { version: 0, pending: 0 };
   /**
    * What editors get after they have changed a read-only text, or before they would. It follows the replica, and its own
    * changes are never stored. Reverting them instead would not end, because a new editor makes the same change again.
@@ -108,7 +108,6 @@ export class OpenText implements SharedText {
     this.host = pluginHost(store);
     this.replica = new Replica(this.host, path, true, kind);
     this.undo = textUndoOf(store);
-    this.unsent = unsentTypingOf(store);
     this.unknownAttributes = options.schema && new UnknownAttributes(options.schema);
     attempt(() => this.requireTable());
     this.observe();
@@ -230,10 +229,6 @@ export class OpenText implements SharedText {
 
   private refresh(): void {
     if (this.isPaused || this.isBusy || this.isClosed) return;
-    // Without an answer or a commit, it was this user who removed the typing.
-    const { version, pending } = this.store.status;
-    const isRemote = version !== this.status.version || pending < this.status.pending;
-    this.status = { version, pending };
     const { replica, readOnly, drafts, dropped, isDiscardedByServer } = this;
     const { doc } = replica;
     const past = this.host.loaded.core.stack.drafts.findLast(({ overlay }) => overlay?.kind === 'past')?.id;
@@ -247,6 +242,7 @@ export class OpenText implements SharedText {
       replica.cell !== undefined &&
       this.place?.node.schema.readOnly !== true &&
       this.store.canWrite(this.path);
+    if (this.canWrite) this.exclusively(() => this.rejectCutOff(drafts));
     const unknown = this.unknownAttributes?.findNew(replica.doc) ?? [];
     if (unknown.length > 0) {
       this.keepDropped(unknown);
@@ -259,8 +255,7 @@ export class OpenText implements SharedText {
     const isReplaced = doc !== replica.doc;
     if (isReplaced) {
       const isLost = Y.getState(replica.doc.store, doc.clientID) < Y.getState(doc.store, doc.clientID);
-      const isDrafted = drafts.some(({ changes, lost }) => changes.includes(this.place?.path ?? '') || lost.length > 0);
-      if (isLost && ((isRemote && isDrafted) || isDiscardedByServer)) this.reportLost(doc);
+      if (isLost && isDiscardedByServer) this.reportLost(doc, RESET);
       this.observe();
     }
     if (isReplaced || (!replica.hasDiscardedEdit && this.needsCopy !== (this.copy !== undefined))) this.reconnect();
@@ -282,15 +277,33 @@ export class OpenText implements SharedText {
   /** Handles a change of a read-only text. */
   private refuse(doc: Y.Doc, isSilent: boolean): void {
     const message = `the editor cannot show all of this text (${this.unsupported.join(', ')}); reload the page`;
-    if (!isSilent) this.reportLost(doc, this.canWrite ? { code: 'invalid', message, errors: [] } : undefined);
+    if (!isSilent) this.reportLost(doc, this.canWrite ? { code: 'invalid', message, errors: [] } : READ_ONLY);
     if (doc === this.copy) return;
     this.needsCopy = true;
     this.replica.discardEdits();
     queueMicrotask(() => this.refresh());
   }
 
-  private reportLost(doc: Y.Doc, reason?: Rejection): void {
-    if (this.place) this.unsent.reportLost(this.place, readContent(doc, this.replica.isRich), doc.guid, reason);
+  /** The editor no longer shows drafted typing after a reset, and the server would reject the whole draft for it. */
+  private rejectCutOff(drafts: readonly LocalDraft[]): void {
+    for (const draft of drafts) {
+      const text = draft.typed.findLast(({ update }) => this.replica.isCutOff(update));
+      if (text === undefined) continue;
+      this.reject(text.value, RESET, text.update);
+      draft.revert(this.path);
+      this.replica.refresh(drafts.map(({ core }) => core));
+    }
+  }
+
+  private reportLost(doc: Y.Doc, reason: Rejection): void {
+    this.reject(readContent(doc, this.replica.isRich), reason, doc.guid);
+  }
+
+  /** Lists typing that is in no mutation, as a write of its property. */
+  private reject(value: string, reason: Rejection, id: string): void {
+    if (this.place === undefined) return;
+    const { table, key, node } = this.place;
+    this.host.rejected.add({ changes: [['u', table.name, encodeKey(key), { [node.column]: value }]] }, reason, id);
   }
 
   private write(update: Uint8Array): void {
@@ -299,7 +312,7 @@ export class OpenText implements SharedText {
       drafts: [draft],
     } = this;
     const id = newId();
-    const insert = (t: Transaction): void => {
+    const insert = (t: { sql(sql: string, params: Value[]): unknown }): void => {
       const { name, columns } = this.requireTable();
       const { key } = replica.place!;
       const sql = `INSERT INTO ${quoted(name)}(${columns.map(quoted).join()}) VALUES (${columns.map(() => '?').join()})`;
@@ -309,10 +322,18 @@ export class OpenText implements SharedText {
     };
     try {
       replica.addEdit(id, update);
-      if (this.store.status.connection !== 'closed' && !this.unsent.isTracking(this.path)) this.undo.replica(this.path);
-      this.exclusively(() =>
-        draft ? draft.transact(insert) : this.store.transact(insert, { tag: this.options.tag ?? ('text' as Tag) }),
-      );
+      if (this.store.status.connection !== 'closed') this.undo.replica(this.path);
+      const { table, node } = this.place!;
+      const contract = this.host.model.stamp;
+      const text = { value: replica.value, table: table.name, column: node.column, contract, update: id };
+      if (draft === undefined) {
+        const typing = { typed: [text], series: this.host.outbox.typing.continuedBy(replica.applied, contract) ?? id };
+        const options = { tag: this.options.tag ?? ('text' as Tag) };
+        this.exclusively(() => this.host.write({ origin: 'local', options, edit: insert, typing }));
+      } else {
+        this.exclusively(() => draft.transact(insert));
+        draft.typed = [...draft.typed.filter(({ update }) => !replica.applied.has(update)), text];
+      }
       replica.first = undefined;
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;

@@ -15,6 +15,11 @@ import { cellPath } from '../store/cells.js';
 /** The number of texts whose deleted letters are remembered. */
 const MAX_REPLICAS = 200;
 
+/** Lets undo reverse typing from before a reload. With `device`, call it directly after `openStore`. */
+export function watchTexts<P>(store: Store<P>): void {
+  textUndoOf(store as unknown as Store);
+}
+
 export function textUndoOf(store: Store): TextUndo {
   return memo(textUndos, store, () => new TextUndo(pluginHost(store))) as TextUndo;
 }
@@ -22,7 +27,19 @@ export function textUndoOf(store: Store): TextUndo {
 export class TextUndo {
   private readonly replicas = new Map<string, Replica>();
 
-  constructor(private readonly host: PluginHost) {}
+  constructor(private readonly host: PluginHost) {
+    // The user's other windows and earlier pages also delete letters that this one may have to restore.
+    host.onCommits((commits) => {
+      const paths = new Set<string>();
+      for (const commit of commits.filter((one) => host.isOwn(one) && one.id![0] !== host.outbox.client)) {
+        for (const [op, name, key] of commit.changes) {
+          const table = host.model.tables.get(name);
+          if (op === 'i' && table?.text) paths.add(rowPath(table, key));
+        }
+      }
+      for (const path of paths) this.replica(path);
+    });
+  }
 
   /** The current text with its deleted letters. Call it before each edit, because the server discards them. */
   replica(path: string): Replica {

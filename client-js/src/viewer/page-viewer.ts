@@ -77,6 +77,7 @@ export class LazyViewer implements Viewer {
       ...this.reported,
       version: this.snapshot.version,
       pending: 0,
+      uploads: 0,
       client: '',
       role: 'reader',
       engine: 'sqlite-wasm',

@@ -248,6 +248,22 @@ describe('failures', () => {
     expect(String(await download(assets.url(added.ref())))).toBe('only copy');
   });
 
+  it('the store counts an upload, and lists it to be retried or dropped if it is rejected (E10)', async () => {
+    const page = await open(await newProject());
+    const { assets, store } = page;
+    const counts: number[] = [];
+    store.on('status', ({ uploads }) => uploads !== (counts.at(-1) ?? 0) && counts.push(uploads));
+    page.onPut = () => refusal(429, 'over_quota');
+    for (const name of ['a.txt', 'b.txt'])
+      await expect((await assets.add(new File([name], name))).uploaded).rejects.toThrow();
+    const [first, second] = store.rejected.list;
+    expect(first).toMatchObject({ reason: { code: 'over_quota' }, upload: { paths: ['a.txt'] } });
+    page.onPut = () => undefined;
+    store.rejected.drop(second!.id);
+    expect(await store.rejected.retry(first!.id).confirmed).toMatchObject({ kind: 'no_op' });
+    expect([counts, store.rejected.list, assets.uploads]).toEqual([[1, 0, 1, 0, 1, 0], [], []]);
+  });
+
   it('a file that changes before it is sent is rejected with its name (S32)', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'sharelite-'));
     onTestFinished(() => rmSync(folder, { recursive: true }));

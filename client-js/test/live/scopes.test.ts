@@ -151,6 +151,25 @@ describe('a store with a role', () => {
     expect(ids(store)).toContain('window');
   });
 
+  it('lists offline typing as one readable text if the member gets other rows meanwhile (Z1)', async () => {
+    const { project } = (await openSite(CONTRACTOR)).target;
+    const admin = new Http({ url: server.url, token: server.token('ada', { admin: true }) }, createPlatform({}));
+    const grant = (layer: string): Promise<unknown> =>
+      admin.json('PUT', `/projects/${project}/members/eva`, {
+        role: 'contractor',
+        parameters: { layers: [layer], roots: [] },
+      });
+    await grant('walls');
+    const page = await new Page().open(project, server.token('eva'));
+    const notes = openText(page.store, 'element/wall/notes');
+    await page.disconnect();
+    for (const value of ['a', 'a crack']) notes.set(value);
+    await grant('pipes');
+    page.connect();
+    await caughtUp(page.store);
+    expect(page.store.rejected.list).toMatchObject([{ changes: [{ values: { notes: 'a crack' } }] }]);
+  });
+
   it('keeps the edits, drafts and typing of a row that leaves (E5, E10, Z1)', async () => {
     const { page, store, mutate, commit } = await openSite(CONTRACTOR);
     const draft = store.draft();

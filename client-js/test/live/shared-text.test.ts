@@ -250,6 +250,8 @@ describe.concurrent('a shared text', { timeout: 300_000 }, () => {
         true,
         [['contract_changed', { body: 'one two' }]],
       ]);
+      await ada.store.rejected.retry(ada.store.rejected.list[0]!.id).confirmed;
+      expect(ada.store.get(BODY)).toBe('one two');
     },
   );
 
@@ -346,15 +348,15 @@ describe.concurrent('a shared text with `device`', { timeout: 300_000 }, () => {
     await close(windows, device);
     await server.request('POST', `/projects/${project}/rollback`, { to });
     const next = await join(project, device, Watcher);
-    expect([next.text.value, next.rejectedEdits]).toEqual(['one', [['conflict', { body: 'one two three' }]]]);
+    expect([next.text.value, next.rejectedEdits]).toEqual(['one', [['text_reset', { body: 'one two three' }]]]);
     next.store.rejected.retry(next.store.rejected.list[0]!.id);
     await expectText('one two three', next);
   });
 
-  it('lists the letters of typing that was rejected before any text was opened (Z1)', async () => {
+  it('lists typing that was rejected before any text was opened (Z1)', async () => {
     const { windows, bob, project, device } = await typeOffline();
     await close(windows, device);
     await bob.store.transact((t) => t.delete('note/n')).confirmed;
-    expect((await join(project, device)).rejectedEdits).toEqual([['not_found', { body: ' three' }]]);
+    expect((await join(project, device)).rejectedEdits).toEqual([['not_found', { body: 'one two three' }]]);
   });
 });

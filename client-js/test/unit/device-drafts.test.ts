@@ -350,7 +350,7 @@ it('causes no download, even if a long text in it changes often (B1)', async () 
   expect([env.downloads, env.device.used < 1_500_000]).toEqual([1, true]);
 });
 
-it('is kept but not shown while its user may not write (B3)', async () => {
+it('is listed as rejected if it cannot be opened, because its user may not write (B3, E10)', async () => {
   const env = new DraftScenario();
   const one = await env.open();
   one.store.draft([], { name: 'panel' }).set(X, 5);
@@ -362,8 +362,13 @@ it('is kept but not shown while its user may not write (B3)', async () => {
     await env.close(window);
   }
   env.server.welcomeOverrides = {};
-  await env.close(await env.open());
-  expect((await env.open()).store.drafts).toHaveLength(1);
+  const again = await env.open();
+  again.store.draft([], { name: 'panel' }).set(`${A1}/name`, 'Second');
+  await env.close(again);
+  const { store } = await env.open();
+  expect(store.rejected.list).toMatchObject([{ reason: { code: 'forbidden' }, changes: [{ values: { x: 5 } }] }]);
+  store.rejected.retryValid();
+  expect(store.get(A1)).toMatchObject({ x: 5, name: 'Second' });
 });
 
 it('is one draft if two windows open it under the same name at the same time (B3)', async () => {

@@ -430,10 +430,10 @@ describe('a project on the device', () => {
     expect([old.project, old.status.error?.code]).toEqual([PROJECT, 'not_found']);
     old.close();
     const current = await open();
-    expect([current.project, current.status.pending, current.rejected.list, current.drafts]).toEqual([
+    expect([current.project, current.status.pending, current.rejected.list.length, current.drafts]).toEqual([
       'b'.repeat(32),
       0,
-      [],
+      1,
       [],
     ]);
     first.store.set(X, 6);
@@ -443,6 +443,7 @@ describe('a project on the device', () => {
     await first.kill();
     for (const store of [await open(), await open()]) {
       expect(store.rejected.list.map(({ reason, changes }) => [reason.code, changes[0]!.values])).toEqual([
+        ['not_found', { count: 1 }],
         ['not_found', { x: 5 }],
         ['not_found', { x: 6 }],
       ]);

@@ -4,6 +4,7 @@ import { createRoot, type Root } from 'react-dom/client';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Store } from '../../src/api.js';
 import { RejectedEditList, StoreProvider, SyncStatus } from '../../src/react/index.js';
+import { pluginHost } from '../../src/store/plugin-host.js';
 import { ENGINES } from '../engines.js';
 import { SCENE } from '../fake/contract.js';
 import { FakeServer } from '../fake/server.js';
@@ -55,6 +56,14 @@ async function press(name: string): Promise<void> {
 }
 
 describe('SyncStatus', () => {
+  it('counts uploads', async () => {
+    server.reachable = false;
+    await server.disconnectAll();
+    pluginHost(store).setUploads(2);
+    await render(h(SyncStatus));
+    expect(page.textContent).toContain('2 uploads are not finished');
+  });
+
   it('shows the connection, waiting edits and rejected ones', async () => {
     await render(h(SyncStatus, { className: 'mine' }));
     expect([page.textContent, page.querySelector('.mine') !== null]).toEqual(['Online', true]);
@@ -89,6 +98,17 @@ describe('SyncStatus', () => {
 });
 
 describe('RejectedEditList', () => {
+  it.each([
+    ['en', 'Save what is still valid'],
+    ['zh', '保存仍然有效的部分'],
+  ] as const)('retries all edits with one button, in %s (E13)', async (language, name) => {
+    await render(h(RejectedEditList, { language }));
+    await reject(7);
+    await reject('Two');
+    await press(name);
+    expect([server.read('SELECT x, name FROM annotation'), page.textContent]).toEqual([[[7, 'Two']], '']);
+  });
+
   it('is empty without rejected edits, and otherwise shows their content and the reason', async () => {
     await render(h(RejectedEditList));
     expect(page.innerHTML).toBe('');
