@@ -22,6 +22,7 @@ from rich.table import Table
 
 from . import (
     assets,
+    backlog,
     browser,
     calls,
     capacity,
@@ -71,7 +72,7 @@ SECTIONS = {
     "Cluster": (cluster, raft),
     "Shards": (shards,),
     "Capacity": (capacity,),
-    "Browser": (browser, demo, device, editor, viewer),
+    "Browser": (browser, demo, device, backlog, editor, viewer),
     "Other systems": (etcd, hocuspocus),
 }
 BENCHMARKS = {

@@ -3,6 +3,7 @@ import { readTables } from '../capture/tables.js';
 import type { Db } from '../engine/types.js';
 import type { Edits } from './core-edits.js';
 import { Diverged } from './core-errors.js';
+import { NetChanges } from './net-changes.js';
 import { type Position, readPosition, writeContract, writeVersion } from './position.js';
 import type { ServerCommit, TableInfo } from './core-types.js';
 import { applyConfirmed } from './apply-commits.js';
@@ -10,6 +11,8 @@ import { applyConfirmed } from './apply-commits.js';
 export class Confirmed {
   readonly position: Position;
   tables: Map<string, TableInfo>;
+  /** Commits up to `version` that the rows do not have yet, and their net changes. */
+  private deferred: { commits: ServerCommit[]; net: NetChanges } | undefined;
 
   constructor(
     private readonly db: Db,
@@ -32,6 +35,35 @@ export class Confirmed {
       if (commit.v !== wanted) throw new Diverged(commit.v, `version ${wanted} is missing`);
     });
     return fresh;
+  }
+
+  get deferredCount(): number {
+    return this.deferred?.commits.length ?? 0;
+  }
+
+  /** Advances the version, and leaves the commits to `catchUp`. They must not change the schema. */
+  defer(commits: readonly ServerCommit[], version: number): void {
+    if (version <= this.version) return;
+    this.deferred ??= { commits: [], net: new NetChanges() };
+    for (const commit of commits) {
+      this.deferred.commits.push(commit);
+      for (const change of commit.changes) this.deferred.net.add(change);
+    }
+    this.position.version = version;
+  }
+
+  /** Applies the deferred commits like `apply`, and writes each row only once if possible. */
+  catchUp(edits: Edits): void {
+    if (this.deferred === undefined) return;
+    const { version, deferred } = this;
+    try {
+      this.apply([{ v: version, kind: 'edit', changes: deferred.net.changes() }], version, edits);
+    } catch (error) {
+      if (!(error instanceof Diverged)) throw error;
+      // Unique values may collide unless the changes have their original order.
+      this.apply(deferred.commits, version, edits);
+    }
+    this.deferred = undefined;
   }
 
   /**

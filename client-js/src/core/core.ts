@@ -7,13 +7,14 @@
  */
 import { keyText, row } from '../capture/wire.js';
 import type { Db } from '../engine/types.js';
+import type { Pending } from './backlog.js';
 import { Confirmed } from './confirmed.js';
 import { type UnappliedEdit, CoreDraft } from './core-draft.js';
 import { idOf, reversed } from './net-changes.js';
 import type { Position } from './position.js';
 import { readRow } from './core-rows.js';
 import type { References } from './references.js';
-import { type Pending, Stack } from './stack.js';
+import { Stack } from './stack.js';
 import { touch } from './touched.js';
 import type {
   Change,
@@ -35,6 +36,10 @@ import type {
   Writer,
 } from './core-types.js';
 
+/** With more pending mutations, commits do not cause a rebase (see `backlog.ts`), until too many are kept in memory. */
+const MAX_REBASED = 100;
+const MAX_DEFERRED = 100_000;
+
 export class Core {
   private readonly confirmed: Confirmed;
   /** Only the core may change it. */
@@ -50,9 +55,10 @@ export class Core {
     readonly db: Db,
     private readonly renames: () => Rename = () => (operation) => operation,
     isScoped = false,
+    private readonly maxRebased = MAX_REBASED,
   ) {
     this.confirmed = new Confirmed(db, isScoped);
-    this.stack = new Stack(db, this.tables, isScoped);
+    this.stack = new Stack(db, this.tables, isScoped, () => this.confirmed.catchUp(this.stack.edits));
   }
 
   get version(): number {
@@ -90,7 +96,7 @@ export class Core {
     operations: readonly Operation[],
     { missing = 'reject', order = 0 }: PendingOptions = {},
   ): void {
-    this.stack.layers.push({ id, operations, missing, order, touched: touch(new Map(), operations), failing: false });
+    this.stack.add({ id, operations, missing, order, touched: touch(new Map(), operations), failing: false });
   }
 
   /**
@@ -109,17 +115,37 @@ export class Core {
       if (own !== undefined && !(id && own.has(id[0])))
         for (const draft of this.stack.drafts) draft.receive(changes, { by, byName });
     const done = [...answered, ...fresh.flatMap((commit) => (commit.id ? [commit.id] : []))];
-    const rebased = this.stack.rebase(() => this.confirm(fresh, to ?? fresh.at(-1)?.v ?? this.version), done);
+    const version = to ?? fresh.at(-1)?.v ?? this.version;
+    const schema = fresh.some((commit) => commit.steps !== undefined);
+    const remaining = this.stack.layers.length - done.length;
+    const isDeferred = !schema && remaining > this.maxRebased && this.confirmed.deferredCount < MAX_DEFERRED;
+    if (isDeferred) this.confirmed.defer(fresh, version);
+    const rebased = isDeferred
+      ? this.stack.patch(fresh, answered)
+      : this.stack.rebase(() => this.confirm(fresh, version), done);
     for (const commit of fresh) touch(rebased.touched, commit.changes);
-    return { ...rebased, schema: fresh.some((commit) => commit.steps !== undefined) };
+    return { ...rebased, schema };
+  }
+
+  /** Whether the rows need a `rebase` to show the server's answers. That happens only with a backlog. */
+  get isStale(): boolean {
+    return this.stack.backlog?.isStale === true;
+  }
+
+  /** Throws `Diverged`. */
+  rebase(): RebaseResult {
+    return this.stack.rebase(() => undefined);
   }
 
   /** Applies mutations of earlier pages and other windows, which stay pending until they are answered. */
   restore(mutations: readonly Omit<Pending, 'touched' | 'failing'>[]): RebaseResult {
     this.prepareCapture();
+    const byOrder = (one: Pending, other: Pending): number => one.order - other.order;
+    const layers = mutations.map((mutation) => ({ ...mutation, touched: new Map(), failing: false })).sort(byOrder);
+    const last = this.stack.layers.at(-1)?.order ?? 0;
+    if (layers.every(({ order }) => order >= last)) return this.stack.append(layers);
     return this.stack.rebase(() => {
-      for (const mutation of mutations) this.stack.layers.push({ ...mutation, touched: new Map(), failing: false });
-      this.stack.layers.sort((one, other) => one.order - other.order);
+      this.stack.layers = [...this.stack.layers, ...layers].sort(byOrder);
     });
   }
 
@@ -257,10 +283,11 @@ export class Core {
     return found;
   }
 
-  /** Whether a pending mutation changes a row. */
+  /** Whether a pending mutation may change a row. */
   isPending(table: string, key: Key): boolean {
     const text = keyText(key);
-    return this.stack.layers.some(({ touched }) => touched.get(table)?.has(text));
+    const { layers, backlog } = this.stack;
+    return backlog?.touched.get(table)?.has(text) || layers.some(({ touched }) => touched.get(table)?.has(text));
   }
 
   get references(): References {

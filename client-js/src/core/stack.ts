@@ -2,12 +2,14 @@
  * The layers above the confirmed rows, and how they are removed and applied again: pending mutations in a transaction
  * that is always open, and each draft in a savepoint above them.
  */
-import { isSameId, keyText } from '../capture/wire.js';
+import { keyText } from '../capture/wire.js';
 import type { Db } from '../engine/types.js';
+import { Backlog, type Pending } from './backlog.js';
 import { splitFailure, CoreDraft } from './core-draft.js';
 import { Edits } from './core-edits.js';
 import { CannotApply } from './core-errors.js';
 import { readRow } from './core-rows.js';
+import { net } from './net-changes.js';
 import { overlayToApply } from './overlays.js';
 import { merge, touch } from './touched.js';
 import type {
@@ -19,22 +21,10 @@ import type {
   Overlay,
   RebaseResult,
   Rename,
+  ServerCommit,
   TableInfo,
-  TouchedRows,
   Writer,
 } from './core-types.js';
-
-export interface Pending {
-  id: MutationId;
-  operations: readonly Operation[];
-  missing: 'reject' | 'skip';
-  /** Mutations with a higher one are applied later. */
-  order: number;
-  /** The rows that it currently changes, possibly together with those of the following mutations. */
-  touched: TouchedRows;
-  /** It does not apply to the current rows, but stays until the server answers. */
-  failing: boolean;
-}
 
 export class Stack {
   edits: Edits;
@@ -45,11 +35,15 @@ export class Stack {
   private applied = 0;
   /** Effects of a dry run, or of an operation that threw. The next operation reports them. */
   unreported = emptyRebase();
+  /** Set from the first `patch` until the next rebase. */
+  backlog: Backlog | undefined;
 
+  /** `catchUp` applies the commits that were passed to `patch` to the confirmed rows. */
   constructor(
     private readonly db: Db,
     private tables: ReadonlyMap<string, TableInfo>,
     private readonly isScoped: boolean,
+    private readonly catchUp: () => void,
   ) {
     this.edits = new Edits(db, tables);
     this.begin();
@@ -106,8 +100,10 @@ export class Stack {
     for (const layer of [...this.layers, ...this.drafts]) merge(rebased.touched, layer.touched);
     this.db.run('ROLLBACK');
     try {
+      this.endBacklog(rebased);
       below();
-      this.layers = this.layers.filter((layer) => !done.some((id) => isSameId(id, layer.id)));
+      const answered = new Set(done.map(String));
+      this.layers = this.layers.filter((layer) => !answered.has(String(layer.id)));
     } catch (error) {
       this.unreported = rebased;
       throw error;
@@ -117,10 +113,62 @@ export class Stack {
     return rebased;
   }
 
+  /** Shows commits and removes answered mutations, in a time that does not depend on the pending ones. */
+  patch(commits: readonly ServerCommit[], answered: readonly MutationId[]): RebaseResult {
+    this.backlog ??= new Backlog(this.layers);
+    const { backlog } = this;
+    const rebased = this.unwind(0);
+    const operations: Operation[] = [];
+    for (const { id, changes } of [...answered.map((id) => ({ id, changes: [] })), ...commits]) {
+      const layer = id && backlog.answer(id, changes);
+      if (layer) this.layers.splice(this.layers.indexOf(layer), 1);
+      for (const change of net(changes)) {
+        const table = this.tables.get(change[1]);
+        const operation = table ? backlog.uncovered(change, table) : change;
+        if (operation) operations.push(operation);
+      }
+      touch(backlog.touched, changes);
+    }
+    const { failures, effects } = this.edits.reapply(operations, 'skip');
+    // A cascade may be wrong: commits list their own, and a row that leaves a scope has none.
+    const named = touch(new Map(), operations);
+    const hasCascaded = effects.some(([op, table, key]) => {
+      const columns = named.get(table)?.get(keyText(key));
+      return columns === undefined || (op === 'd' && columns !== 'row');
+    });
+    backlog.isStale ||= failures.length > 0 || hasCascaded;
+    touch(backlog.touched, effects);
+    touch(rebased.touched, effects);
+    this.restore(0, rebased);
+    return rebased;
+  }
+
+  /** Must be called outside of a transaction. */
+  private endBacklog(rebased: RebaseResult): void {
+    if (this.backlog) merge(rebased.touched, this.backlog.touched);
+    this.backlog = undefined;
+    this.catchUp();
+  }
+
+  /** Records a mutation that was just applied. */
+  add(layer: Pending): void {
+    this.layers.push(layer);
+    this.backlog?.add(layer);
+  }
+
+  /** Applies mutations on top of the pending ones. */
+  append(layers: readonly Pending[]): RebaseResult {
+    const rebased = this.unwind(0);
+    for (let at = 0; at < layers.length; ) at += this.reapplyRun(layers, at, rebased);
+    for (const layer of layers) this.add(layer);
+    this.restore(0, rebased);
+    return rebased;
+  }
+
   private reapply(rebased: RebaseResult, drafts = this.drafts.length): void {
     this.begin();
     this.applied = 0;
-    for (let at = 0; at < this.layers.length; ) at += this.reapplyRun(at, rebased);
+    for (let at = 0; at < this.layers.length; ) at += this.reapplyRun(this.layers, at, rebased);
     this.restore(0, rebased, drafts);
   }
 
@@ -128,12 +176,13 @@ export class Stack {
    * Applies the mutations from `at` up to the next failing one: together, or separately if that fails. The rows that
    * they touch are stored with the first one, because they are only needed for all layers at once.
    */
-  private reapplyRun(at: number, rebased: RebaseResult): number {
-    const end = this.layers.findIndex((layer, i) => i >= at && layer.failing);
-    const run = this.layers.slice(at, end < 0 ? undefined : end);
+  private reapplyRun(layers: readonly Pending[], at: number, rebased: RebaseResult): number {
+    let end = at;
+    while (layers[end]?.failing === false) end++;
+    const run = layers.slice(at, end);
     if (run.length < 2 || !this.reapplyAll(run, rebased)) for (const layer of run) this.reapplyPending(layer, rebased);
-    if (end >= 0) this.reapplyPending(this.layers[end]!, rebased);
-    return run.length + (end < 0 ? 0 : 1);
+    if (end < layers.length) this.reapplyPending(layers[end]!, rebased);
+    return run.length + 1;
   }
 
   private reapplyAll([first, ...others]: readonly Pending[], rebased: RebaseResult): boolean {
@@ -225,6 +274,7 @@ export class Stack {
       merge(rebased.touched, edited.touched);
       return { changes: edited.changes, touched: rebased.touched };
     } catch (error) {
+      merge(rebased.touched, this.unreported.touched);
       this.unreported = rebased;
       throw error;
     } finally {
@@ -291,6 +341,7 @@ export class Stack {
       this.db.run('ROLLBACK TO edit');
       this.db.run('RELEASE edit');
     } catch {
+      this.endBacklog(this.unreported);
       this.reapply(emptyRebase(), this.applied);
     }
   }

@@ -164,8 +164,9 @@ export class Windows {
 
   /** The window that made a mutation may be gone or frozen. */
   private takeOverLater(store: LiveStore): void {
+    if (this.waiting || store.status.connection !== 'online') return;
     const due = store.outbox.elsewhere;
-    if (this.waiting || due.length === 0 || store.status.connection !== 'online') return;
+    if (due.length === 0) return;
     this.waiting = true;
     this.platform.timers.after(TIMEOUT, () => {
       this.waiting = false;

@@ -19,6 +19,7 @@ import type {
   WriteOptions,
 } from '../api.js';
 import type { ServerCommit, RebaseResult, Writer } from '../core/core-types.js';
+import { Diverged } from '../core/core-errors.js';
 import type { Contract } from '../contract/model.js';
 import { renamedSelection } from '../contract/renames.js';
 import { defined } from '../defined.js';
@@ -52,6 +53,9 @@ import { WritePath, type AddedMutation, type WriteRequest, type WriteResult } fr
 type RejectedOutcome = Extract<Outcome, { kind: 'rejected' }>;
 type Query = { sql: string; params?: Value[] };
 
+/** Milliseconds without an answer after which a backlog is rebased, if it shows stale rows. */
+const STALE_MS = 1000;
+
 export interface StoreParts {
   source: RowSource;
   /** The rows to start with. */
@@ -76,6 +80,7 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
   readonly rejected: Rejected;
   /** Actions that wait until the changefeed has reached a version. */
   private waiting: { version: number; act: () => void }[] = [];
+  private isWatchingStale = false;
   private reported: Pick<Status, 'connection' | 'error' | 'storage' | 'uploads'> & Identity;
   readonly connection: ServerConnection;
   private readonly reloading: Reload;
@@ -302,6 +307,29 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
     if (this.onStatus.size > 0) this.onStatus.emit(this.status);
   }
 
+  refreshStale(): void {
+    if (this.closed || !this.loaded.core.isStale) return;
+    try {
+      this.notify(this.loaded.core.rebase(), () => ({ origin: 'rebase' }));
+    } catch (error) {
+      if (!(error instanceof Diverged)) throw error;
+      this.connection.pause();
+      this.reload(error);
+    }
+  }
+
+  /** The end of a backlog causes a rebase, but the connection may be lost before. */
+  private watchStale(): void {
+    if (this.isWatchingStale || !this.loaded.core.isStale) return;
+    this.isWatchingStale = true;
+    const { size } = this.outbox;
+    this.timers.after(STALE_MS, () => {
+      this.isWatchingStale = false;
+      if (this.outbox.size < size) this.watchStale();
+      else this.refreshStale();
+    });
+  }
+
   step<T extends Pick<RebaseResult, 'touched'>>(fn: () => T, origin: 'draft' | 'remote' = 'draft'): T {
     const stepped = this.writing.guarded(fn);
     this.notify(stepped, () => ({ origin }));
@@ -478,6 +506,7 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
   }
 
   private rebased(rebased: RebaseResult, about: DescribeChange): void {
+    this.watchStale();
     if (!rebased.schema) return this.notify(rebased, about);
     this.subscriptions.renew(about);
     this.localDrafts.update(new Map());

@@ -57,6 +57,8 @@ export interface WritingHost {
   readonly platform: Pick<Platform, 'randomHex'>;
   /** Sends the mutations that wait in the outbox, and reports their number in the status. */
   flush(): void;
+  /** Removes the effects of rejected mutations that a backlog still shows, so that no edit builds on them. */
+  refreshStale(): void;
   /** Notifies subscribers of an edit. */
   notify(edited: EditResult, about: DescribeChange): void;
 }
@@ -159,6 +161,9 @@ export class WritePath {
     this.mustNotBeWriting();
     this.host.rights.mustAllowAny();
     validateOptions(options);
+    this.host.refreshStale();
+    // A subscriber may have closed the store.
+    this.mustBeOpen();
   }
 
   mustNotBeWriting(): void {

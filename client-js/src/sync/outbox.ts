@@ -41,6 +41,8 @@ interface Push extends StoredPush {
 export class Outbox {
   private readonly pushes: Push[] = [];
   readonly typing = new UnsentTyping();
+  private readonly byId = new Map<string, Push>();
+  private elsewhereCount = 0;
   private counter = 0;
   /** The highest `order` of all mutations. */
   order = 0;
@@ -79,17 +81,19 @@ export class Outbox {
   restore(pushes: readonly StoredPush[], elsewhere = false): StoredPush[] {
     // The commit may arrive before the message of the other window.
     const fresh = pushes.filter(({ id }) => !this.isKnown(id)).sort(byOrder);
+    const isInOrder = fresh.every(({ order }) => order >= this.order);
     for (const push of fresh) {
       this.know(push.id[0]);
       this.order = Math.max(this.order, push.order);
       this.insert({ ...push, elsewhere, sent: false, answer: () => undefined });
     }
-    this.pushes.sort(byOrder);
+    if (!isInOrder) this.pushes.sort(byOrder);
     return fresh;
   }
 
   /** The mutations that other windows send. */
   get elsewhere(): MutationId[] {
+    if (this.elsewhereCount === 0) return [];
     return this.pushes.filter((push) => push.elsewhere).map(({ id }) => id);
   }
 
@@ -97,6 +101,7 @@ export class Outbox {
   takeOver(ids: readonly MutationId[]): void {
     for (const id of ids) {
       const push = this.find(id);
+      if (push?.elsewhere) this.elsewhereCount--;
       if (push !== undefined) push.elsewhere = push.sent = false;
     }
   }
@@ -117,8 +122,9 @@ export class Outbox {
    * one of this window follows them, because these windows may be slower.
    */
   next(window: number): { id: MutationId; text: string; first: boolean } | undefined {
+    if (this.elsewhereCount === this.size) return undefined;
     const at = this.pushes.findIndex((push) => !push.sent);
-    if (at < 0 || at >= window || this.pushes.slice(at).every((push) => push.elsewhere)) return undefined;
+    if (at < 0 || at >= window || !this.pushes.some((push, index) => index >= at && !push.elsewhere)) return undefined;
     const push = this.pushes[at]!;
     // The server keeps the order only of mutations with the same client id.
     if (at > 0 && this.pushes[at - 1]!.id[0] !== push.id[0]) return undefined;
@@ -156,11 +162,12 @@ export class Outbox {
   answer(outcome: Outcome): Readonly<Pick<Push, 'body' | 'undo'>> | undefined {
     const { id } = outcome;
     this.clients.set(id[0], Math.max(id[1], this.answered(id)));
-    const at = this.pushes.findIndex((push) => isSameId(push.id, id));
-    const [push] = at < 0 ? [] : this.pushes.splice(at, 1);
-    if (push !== undefined) this.journal?.answered(outcome);
-    if (push !== undefined) this.typing.remove(push);
-    push?.answer(outcome);
+    const push = this.find(id);
+    if (push === undefined) return undefined;
+    this.remove(push);
+    this.journal?.answered(outcome);
+    this.typing.remove(push);
+    push.answer(outcome);
     return push;
   }
 
@@ -179,6 +186,8 @@ export class Outbox {
 
   private insert(push: Push): void {
     this.pushes.push(push);
+    this.byId.set(String(push.id), push);
+    if (push.elsewhere) this.elsewhereCount++;
     this.typing.add(push);
   }
 
@@ -187,7 +196,13 @@ export class Outbox {
   }
 
   private find(id: MutationId): Push | undefined {
-    return this.pushes.find((push) => isSameId(push.id, id));
+    return this.byId.get(String(id));
+  }
+
+  private remove(push: Push): void {
+    this.pushes.splice(this.pushes.indexOf(push), 1);
+    this.byId.delete(String(push.id));
+    if (push.elsewhere) this.elsewhereCount--;
   }
 }
 

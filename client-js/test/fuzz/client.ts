@@ -19,9 +19,10 @@ export class Client {
     readonly name: string,
     engine: Engine,
     file: Uint8Array,
+    maxRebased?: number,
   ) {
     this.db = engine.open(file);
-    this.core = new Core(this.db);
+    this.core = new Core(this.db, undefined, false, maxRebased);
   }
 
   edit(fn: (writer: Writer) => void, missing: 'reject' | 'skip'): void {

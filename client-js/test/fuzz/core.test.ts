@@ -113,7 +113,10 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 );
 
 function play(steps: readonly Step[], file: Uint8Array): { clients: Client[]; server: Server } {
-  const clients = Array.from({ length: 4 }, (_, i) => new Client(`c${i}`, ENGINES[i % ENGINES.length]!, file));
+  // Two clients treat any pending mutations as a backlog.
+  const clients = [undefined, undefined, 0, 0].map(
+    (maxRebased, i) => new Client(`c${i}`, ENGINES[i % ENGINES.length]!, file, maxRebased),
+  );
   const server = new Server(ENGINES[0]!.open(file));
   for (const runStep of steps) runStep(clients, server);
   for (const client of clients) for (const draft of [...client.drafts]) client.cancelDraft(draft);
