@@ -223,7 +223,8 @@ export interface LostEdit {
   /** undefined if the edit inserted or deleted the row at the path. */
   value: Tree | undefined;
   /**
-   * `not_found`: the row was deleted. `exists`: another row with its key was inserted. Otherwise the code that the
+   * `not_found`: the row was deleted or has left the scope.
+   * `exists`: another row with its key was inserted. Otherwise the code that the
    * server would reject it with.
    */
   code: string;

@@ -22,7 +22,7 @@ const CODES: Record<string, string> = {
   internal: '发生内部错误，请联系管理员',
   invalid_link: '此链接已被撤销或已过期，请索取新的链接',
   no_snapshot: '项目尚未发布，请稍后重试',
-  not_found: '对象不存在或已被删除',
+  not_found: '对象不存在、已被删除或未加载',
   outside_selection: '这项修改涉及未加载的内容，请先加载相应的部分',
   over_quota: '工作区的配额已用完，请联系工作区所有者',
   project_too_large: '项目过大，无法整体加载，请只打开其中一部分',

@@ -86,7 +86,7 @@ export type DraftId = number;
 /**
  * Changes that a store only shows. They lie above all of the user's drafts, so no write reads them. `shared`: drafts of
  * other users, which leave the user's own drafted values visible. `past`: the difference from the confirmed rows to an
- * earlier version, which hides everything else.
+ * earlier version, which hides shared drafts.
  */
 export interface Overlay {
   kind: 'shared' | 'past';

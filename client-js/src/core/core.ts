@@ -162,6 +162,11 @@ export class Core {
     return { ...this.stack.setOverlay(id, overlay), id };
   }
 
+  /** The overlay of the past version that is shown, if any. */
+  get pastOverlay(): DraftId | undefined {
+    return this.stack.drafts.findLast(({ overlay }) => overlay?.kind === 'past')?.id;
+  }
+
   /** Edits a draft. Drafts that were opened later are above it. */
   editDraft(id: DraftId, fn: (writer: Writer) => void, check?: Check): EditResult {
     const draft = this.stack.draft(id);

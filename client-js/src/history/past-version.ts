@@ -2,7 +2,7 @@
 import type { Store } from '../api.js';
 import type { Change } from '../core/core-types.js';
 import { createOverlay } from '../drafts/overlay.js';
-import { report } from '../errors.js';
+import { StoreError, report } from '../errors.js';
 import { pluginHost } from '../store/plugin-host.js';
 import type { History, PastVersion, RowDifference } from './history-api.js';
 
@@ -14,9 +14,19 @@ const REFRESH_DELAY_MS = 300;
  * Shows all subscribers of this store the project as it was at a version; other users are not affected. New commits
  * stay hidden until you call `stop`. Resolves when the version is shown. Do not allow editing in the meantime, because
  * edits would be hidden below the past version.
+ *
+ * Rejects with StoreError `outside_selection` if the store holds only a part of the project, because the server cannot
+ * select the rows of a past version. For that reason, `select` fails meanwhile. If another window or a new role narrows
+ * the store, it returns to the present.
  */
 export async function showPastVersion(store: Store, history: History, version: number): Promise<PastVersion> {
-  const { localDrafts: drafts, timers } = pluginHost(store);
+  const host = pluginHost(store);
+  const { localDrafts: drafts, timers } = host;
+  const isWhole = (): boolean => host.loaded.scope.signature === undefined;
+  const mustBeWhole = (): void => {
+    if (!isWhole())
+      throw new StoreError('outside_selection', 'a past version needs the whole project; call select() first');
+  };
   const setOverlay = createOverlay(drafts);
   let ended = false;
   let baseVersion = -1;
@@ -30,6 +40,7 @@ export async function showPastVersion(store: Store, history: History, version: n
     const now = store.status.version;
     const changes = await fetchChanges(history, now, version);
     if (ended || store.status.connection === 'closed') return;
+    mustBeWhole();
     showChanges(changes);
     baseVersion = now;
     scheduleRefresh();
@@ -38,18 +49,18 @@ export async function showPastVersion(store: Store, history: History, version: n
     if (!ended && baseVersion >= 0 && store.status.version !== baseVersion)
       cancelTimer ??= timers.after(REFRESH_DELAY_MS, () => void show().catch(report));
   };
+  // The server explains it better if the role is the cause.
+  if (!store.status.hides) mustBeWhole();
   await show();
-  const unsubscribe = store.on('status', scheduleRefresh);
-  return {
-    version,
-    stop: () => {
-      if (ended) return;
-      ended = true;
-      cancelTimer?.();
-      unsubscribe();
-      if (store.status.connection !== 'closed') showChanges(undefined);
-    },
+  const stop = (): void => {
+    if (ended) return;
+    ended = true;
+    cancelTimer?.();
+    unsubscribe();
+    if (store.status.connection !== 'closed') showChanges(undefined);
   };
+  const unsubscribe = store.on('status', () => (isWhole() ? scheduleRefresh() : stop()));
+  return { version, stop };
 }
 
 async function fetchChanges(history: History, from: number, to: number): Promise<Change[]> {

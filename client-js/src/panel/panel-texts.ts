@@ -71,7 +71,7 @@ export const en = {
   theyChangedRow: (name: string) => `${name} changed what you are deleting.`,
   keepMine: 'Keep mine',
   takeTheirs: 'Take theirs',
-  lostRow: 'It was deleted, so your edit cannot be saved.',
+  lostRow: 'It was deleted or is no longer loaded, so your edit cannot be saved.',
   discard: 'Discard',
   dismiss: 'Dismiss',
   /** How many entries a shortened list leaves out. */
@@ -142,7 +142,7 @@ export const zh: PanelTexts = {
   theyChangedRow: (name) => `${name} 修改了你要删除的对象。`,
   keepMine: '保留我的',
   takeTheirs: '采用对方的',
-  lostRow: '对象已被删除，你的修改无法保存。',
+  lostRow: '对象已被删除或不在已加载的范围内，你的修改无法保存。',
   discard: '放弃',
   dismiss: '知道了',
   more: (count) => `另有 ${count} 项`,

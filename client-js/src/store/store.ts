@@ -23,6 +23,7 @@ import { Diverged } from '../core/core-errors.js';
 import type { Contract } from '../contract/model.js';
 import { renamedSelection } from '../contract/renames.js';
 import { defined } from '../defined.js';
+import { invalid } from '../errors.js';
 import { withPaths } from '../paths/error-paths.js';
 import { encodeKey } from '../capture/wire.js';
 import { cellPath } from './cells.js';
@@ -193,6 +194,8 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
 
   async select(only?: RowSelection): Promise<void> {
     this.writing.mustNotBeWriting();
+    if (only !== undefined && this.loaded.core.pastOverlay !== undefined)
+      throw invalid('a past version is shown, which needs the whole project; stop it first');
     return this.reloading.select(only);
   }
 

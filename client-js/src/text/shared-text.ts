@@ -231,7 +231,7 @@ export class OpenText implements SharedText {
     if (this.isPaused || this.isBusy || this.isClosed) return;
     const { replica, readOnly, drafts, dropped, isDiscardedByServer } = this;
     const { doc } = replica;
-    const past = this.host.loaded.core.stack.drafts.findLast(({ overlay }) => overlay?.kind === 'past')?.id;
+    const past = this.host.loaded.core.pastOverlay;
     this.isDiscardedByServer = false;
     if (this.store.status.connection !== 'closed')
       this.exclusively(() => replica.refresh(past === undefined ? drafts.map(({ core }) => core) : [past]));

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import WebSocket from 'ws';
 import type { RowSelection, Store } from '../../src/api.js';
-import { bindField, createHistory, createSearch, createUndoManager } from '../../src/index.js';
+import { bindField, createHistory, createSearch, createUndoManager, showPastVersion } from '../../src/index.js';
 import { openStoreOn } from '../../src/store/open-store.js';
 import { Http } from '../../src/sync/http.js';
 import { createPlatform } from '../../src/sync/platform.js';
@@ -293,4 +293,18 @@ describe('a selection', () => {
     await caughtUp(store);
     expect([ids(store), store.status.error]).toEqual([['pipe'], undefined]);
   });
+});
+
+it('shows a past version only of the whole project (S19)', async () => {
+  const { store, target, commit } = await openSite('editor', { element: { layer: 'walls' } });
+  const { version } = store.status;
+  await commit(['u', 'element', ['wall'], { layer: 'pipes' }]);
+  const show = () => showPastVersion(store, createHistory(target), version);
+  await expect(show()).rejects.toMatchObject({ code: 'outside_selection' });
+
+  await store.select();
+  await show();
+
+  await expect(store.select({ element: false })).rejects.toThrow('a past version is shown');
+  expect(store.get('element/wall/layer')).toBe('walls');
 });
