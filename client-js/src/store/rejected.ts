@@ -76,6 +76,7 @@ export class Rejected implements RejectedEdits {
     const edit = this.find(id);
     const { call, args = {} } = edit.mutation;
     if (edit.upload !== undefined) return this.retryUpload(this.uploads.get(edit)!);
+    this.host.writing.mustBeWritable();
     const operations = this.operationsOf(edit);
     if (this.deletesUnloaded(operations))
       throw new StoreError(
