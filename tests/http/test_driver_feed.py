@@ -53,7 +53,7 @@ def test_a_feed_survives_a_restart(tmp_path: Path) -> None:  # D4
 
 def test_feed_commits_equal_the_log() -> None:  # D4
     changes = (Change("i", "note", (2**60,), {"text": "x"}, None), Change("u", "note", (1,), {"size": 1}, {"size": 2}))
-    plain = Commit(7, 1, "ann", "merge", changes, MutationId("c" * 32, 1), "tag", (("note", (3,)),))
+    plain = Commit(7, 1, "ann", "merge", changes, MutationId("c" * 32, 1), "tag", (3,))
     types = {"note": {"text": "TEXT", "size": "INTEGER"}}
     changed = {"contract": {"type": "object"}, "contract_hash": "abc"}
     for commit in (
