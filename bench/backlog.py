@@ -11,7 +11,8 @@ from .browser import nodes
 from .figure import Bench, Figure
 
 SCRIPT = (Path(__file__).parent / "backlog.js").read_text()
-SHORT, LONG = 2_000, 20_000
+SHORT = 2_000
+LONG = 20_000
 
 
 def measure(bench: Bench) -> list[Figure]:
@@ -36,7 +37,8 @@ def measure(bench: Bench) -> list[Figure]:
 
 
 def run_once(browser: BrowserProcess, url: str, project: str, kind: str) -> tuple[float, float, float]:
-    window, colleague = browser.open(), browser.open()
+    window = browser.open()
+    colleague = browser.open()
     for each in (window, colleague):
         each.run(f"{SCRIPT}; undefined")
         each.open_store(url=url, project=project, device=each is window)
