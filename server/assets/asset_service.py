@@ -24,6 +24,7 @@ from ..catalog.catalog import Catalog
 from ..catalog.catalog_records import ProjectRecord
 from ..catalog.quotas.workspace_quotas import asset_usage_operation
 from ..common.errors import Conflict, Damaged, NotFound, ShareliteError, TooLarge, Unavailable
+from ..common.model import SERVER_USER
 from ..config import KIB, MIB, Limits
 from ..processes.budget import SharedSlots, SharedThreads, SizedCache
 from ..project.project_interfaces import CheckAccess
@@ -63,8 +64,6 @@ SEARCHES = 4
 GUEST_SHARE = 0.9
 #: The longest pause between the pieces of busy tenants.
 MAX_PAUSE_SECONDS = 0.5
-#: The user of the catalog's commits.
-USER = "sharelite"
 
 
 class NoAssetStore(Conflict):
@@ -262,7 +261,7 @@ class AssetService:
         catalog = self._catalog
         async with catalog.workspaces.lock(workspace):  # it must not be removed meanwhile
             if catalog.quotas.asset_bytes(workspace) not in (None, size):
-                await catalog.write(USER, asset_usage_operation(workspace, size))
+                await catalog.write(SERVER_USER, asset_usage_operation(workspace, size))
 
     # Uploads
 

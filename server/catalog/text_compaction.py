@@ -18,7 +18,7 @@ from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
 from ..common.errors import DiskError, Rejected, Unavailable
-from ..common.model import Mutation
+from ..common.model import SERVER_USER, Mutation
 from ..common.names import DEFAULT_WORKSPACE
 from ..processes.budget import Reservation, SharedSlots
 from ..processes.worker_process import WorkerProcess
@@ -26,7 +26,6 @@ from ..project.project import Project
 from ..project.text import shared_text
 from ..project.text.shared_text import Compaction, StoredText, TextId
 from ..schema.contract import Contract
-from ..sync.text.text_resets import COMPACTING_USER
 from .catalog import Catalog
 from .log_follower import LogFollower, Schedule
 
@@ -232,7 +231,7 @@ async def _store(
     edit = await asyncio.to_thread(shared_text.compaction_edit, contract, text, stored, compaction)
     tag = DISCARD_TAG if compaction.update is None else TAG
     # Exports depend on it, so it ignores the quota.
-    mutation = Mutation(COMPACTING_USER, edit, contract=contract.hash, tag=tag, ignores_quota=True)
+    mutation = Mutation(SERVER_USER, edit, contract=contract.hash, tag=tag, ignores_quota=True)
     rejection = (await project.mutate(mutation)).rejection
     if rejection is not None and rejection.code not in ("conflict", "too_large"):
         raise Rejected(rejection.code, rejection.message)

@@ -11,7 +11,7 @@ from contextlib import suppress
 from itertools import islice
 
 from ..common.errors import Unavailable, WrongShard
-from ..common.model import Change
+from ..common.model import SERVER_USER, Change
 from ..common.names import CATALOG_ID
 from .catalog import Catalog
 from .catalog_records import QUOTA_COLUMNS
@@ -22,8 +22,6 @@ STEP_PROJECTS = 4
 #: How long a request waits for the end, and the pause between two checks.
 WAIT_SECONDS = 20.0
 POLL_SECONDS = 0.05
-#: The user of the catalog's commits.
-USER = "sharelite"
 
 
 class WorkspaceDeletion(LogFollower):
@@ -72,10 +70,12 @@ class WorkspaceDeletion(LogFollower):
         if not records:
             with suppress(WrongShard):  # other workspaces may be waiting
                 if not await self._shorten_queues(workspace):
-                    await catalog.workspaces.remove(workspace, USER)
+                    await catalog.workspaces.remove(workspace, SERVER_USER)
             return 0.0
         idle = [record for record in records if not catalog.is_working_on(record.id)]
-        for result in await asyncio.gather(*[catalog.purge(record, USER) for record in idle], return_exceptions=True):
+        for result in await asyncio.gather(
+            *[catalog.purge(record, SERVER_USER) for record in idle], return_exceptions=True
+        ):
             if isinstance(result, BaseException) and not isinstance(result, WrongShard):
                 raise result
         return 0.0 if idle else POLL_SECONDS

@@ -11,7 +11,9 @@ import binascii
 import math
 from typing import Any
 
-from .model import Base, Change, Commit, MergeSource, MutationId, NameChanges, Row, Value
+import msgspec
+
+from .model import Base, Change, Commit, MergeSource, MutationId, NameChanges, Row, Unreverted, Value
 
 SAFE_INTEGER = 2**53
 INT64 = 2**63
@@ -103,6 +105,8 @@ def commit_from_json(raw: dict[str, Any], cursor: str | None = None) -> Commit:
         base=_base(raw["base"]) if "base" in raw else None,
         restored=raw.get("restored"),
         source=MergeSource(**raw["source"]) if "source" in raw else None,
+        moves=tuple(map(tuple, raw.get("moves", ()))),
+        unreverted=tuple([msgspec.convert(each, Unreverted) for each in raw.get("unreverted", ())]),
         cursor=cursor,
     )
 

@@ -17,6 +17,8 @@ Value = None | int | float | str | bytes
 Key = tuple[Value, ...]
 Row = dict[str, Value]
 ColumnType = Literal["TEXT", "INTEGER", "REAL", "BLOB", "ANY"]
+#: The user of the commits that the server makes by itself.
+SERVER_USER = "sharelite"
 
 
 class Reference(NamedTuple):
@@ -60,10 +62,21 @@ class MutationId(NamedTuple):
     counter: int
 
 
-class Operation(Struct, frozen=True, gc=False):
-    """A requested row operation: `i` insert, `u` update, `d` delete, `s` insert or update only these columns."""
+class MutationRange(NamedTuple):
+    """The mutations of a client from one counter to another, inclusive."""
 
-    op: Literal["i", "u", "d", "s"]
+    client: str
+    first: int
+    last: int
+
+
+class Operation(Struct, frozen=True, gc=False):
+    """A requested row operation: `i` insert, `u` update, `d` delete, `s` insert or update only these columns.
+
+    `m` moves a row to another parent's list: an update whose `values` include the key of that parent.
+    """
+
+    op: Literal["i", "u", "d", "s", "m"]
     table: str
     key: Key
     values: Mapping[str, Any]
@@ -82,6 +95,43 @@ class Expectation(Struct, frozen=True, gc=False):
     version: int = 0
 
 
+UnrevertedReason = Literal["changed", "not_found", "exists", "referenced", "unknown", "rejected"]
+
+
+class Unreverted(Struct, frozen=True, omit_defaults=True):
+    """A row, or some of its `columns`, that an undo has left alone. `key` has wire values. Without a `table`, it stands
+    for any number of rows that the answer cannot name."""
+
+    reason: UnrevertedReason
+    table: str | None = None
+    key: list[Any] | None = None
+    columns: tuple[str, ...] = ()
+
+
+class StepRow(Struct, frozen=True, gc=False):
+    """The net effect of an undo step on a row, whose key was `former_key`. `old` and `new` are as in a `Change`."""
+
+    table: str
+    key: Key
+    former_key: Key
+    old: Row | None
+    new: Row | None
+
+
+#: A shared text: the table and key of its row, and its column.
+TextName = tuple[str, Key, str]
+
+
+class UndoStep(Struct, frozen=True):
+    """What the log says about the mutations that an undo reverts, for the current contract."""
+
+    rows: tuple[StepRow, ...]
+    #: What that contract can no longer hold.
+    lost: tuple[Unreverted, ...] = ()
+    #: The shared texts that other clients have edited since. None: unknown.
+    edited_by_others: frozenset[TextName] | None = None
+
+
 class Edit(Struct, frozen=True):
     """Row operations, applied in order.
 
@@ -95,6 +145,11 @@ class Edit(Struct, frozen=True):
     triggers: bool = True
     #: The index of each operation in the push, if a translation has left some out.
     indexes: tuple[int, ...] = ()
+    #: Set for an undo or redo. Its `operations` only undo typing; the leader reads the rest from its log as `step`.
+    reverts: tuple[MutationRange, ...] = ()
+    step: UndoStep | None = None
+    #: Updates that run last, where cells differ. They keep an undo from counting the effect of a stored trigger twice.
+    final: tuple[Operation, ...] = ()
 
 
 #: Parameters of a statement: by position, or by name without the prefix (`:`, `@` or `$`).
@@ -249,8 +304,11 @@ class Outcome(Struct, frozen=True):
     rejection: Rejection | None = None
     results: tuple[Result, ...] | None = None
     skipped: tuple[int, ...] = ()
+    unreverted: tuple[Unreverted, ...] = ()
 
 
+#: For each row that has moved to another list, the indexes of its delete and its insert among the changes.
+Moves = tuple[tuple[int, int], ...]
 CommitKind = Literal["edit", "sql", "call", "schema", "rollback", "merge", "import"]
 
 
@@ -339,6 +397,8 @@ class Commit(Struct, frozen=True):
     source: MergeSource | None = None
     #: The display name that `by` had at the time, if any.
     by_name: str | None = None
+    moves: Moves = ()
+    unreverted: tuple[Unreverted, ...] = ()
     #: Set on commits read from a feed: resume after this commit with `sharelite.feed(url, after=...)`.
     cursor: str | None = None
 

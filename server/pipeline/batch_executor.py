@@ -41,6 +41,7 @@ from ..sync.mutations.open_transaction import WriteConflict
 from ..sync.mutations.recent_changes import RecentChanges
 from ..sync.mutations.server_functions import ServerFunction
 from .isolated_dry_run import Touched
+from .undo_reader import UndoReader
 
 #: Copies of its changes that exist while a commit is encoded, logged and applied.
 COMMIT_COPIES = 7
@@ -110,10 +111,10 @@ class BatchExecutor:
             self._dry_run = None
 
     def translate(self, mutations: Sequence[Mutation]) -> list[Mutation]:
-        """Translate the edits that were made under older contracts. Call it before each dry run."""
+        """Translate edits of older contracts, and read the steps of undos. Call it before each dry run."""
         assert self.contract is not None, "set_contract() comes first"
         self.recent.trim()
-        return [self._translated(mutation, self.contract) for mutation in mutations]
+        return [self._with_step(self._translated(mutation, self.contract), self.contract) for mutation in mutations]
 
     def dry_run(self, mutations: Sequence[Mutation]) -> list[ExecutionResult]:
         """Run the mutations on this thread and roll them back. Raises BatchTooLarge."""
@@ -151,11 +152,11 @@ class BatchExecutor:
             if result.rejection is not None:
                 outcomes.append(Outcome("rejected", version, result.rejection))
             elif not result.changes and not _is_merge(mutation):
-                outcomes.append(Outcome("no_op", version, results=result.results, skipped=result.skipped))
+                outcomes.append(Outcome("no_op", version, None, result.results, result.skipped, result.unreverted))
             else:
                 version += 1
                 commits.append(_build_commit(version, at, mutation, result))
-                outcomes.append(Outcome("committed", version, results=result.results, skipped=result.skipped))
+                outcomes.append(Outcome("committed", version, None, result.results, result.skipped, result.unreverted))
         recorded = [
             RecordedOutcome(mutation.id, mutation.user, mutation.body_hash, outcome)
             for mutation, outcome in zip(mutations, outcomes, strict=True)
@@ -181,10 +182,7 @@ class BatchExecutor:
         """Translate an edit made under an older contract, if that is known. Only then does `contract` stay set."""
         if mutation.contract is None or mutation.rejection:
             return mutation
-        if self._contract_changes is None:
-            with closing(self._databases.data("read")) as reader:
-                self._contract_changes = contract_changes(reader)
-        changes = self._contract_changes
+        changes = self._upgrades()
         at = _first_change_after(mutation.contract, changes, contract.hash)
         if at == len(changes):
             return msgspec.structs.replace(mutation, contract=None)
@@ -192,21 +190,52 @@ class BatchExecutor:
             return mutation
         if at is None:
             return msgspec.structs.replace(mutation, rejection=UNKNOWN_CONTRACT)
-        key = self._translations_key + at.to_bytes(8)
-        translate = TRANSLATIONS.find(key)
-        if translate is None:
-            document = self.log.contract(changes[at].former)
-            if document is None:
-                return msgspec.structs.replace(mutation, rejection=UNKNOWN_CONTRACT)
-            translate = self._translations(document, contract, changes[at:])
-            TRANSLATIONS.put(key, translate, translate.memory_bytes)
         try:
+            translate = self._translation(contract, at, len(changes))
             if mutation.role is None and mutation.only is None:
                 return msgspec.structs.replace(mutation, body=translate(mutation.body))
             edit, only = translate_in_scope(translate, mutation.body, mutation.role, mutation.only)
             return msgspec.structs.replace(mutation, body=edit, only=only)
         except Rejected as rejected:
             return msgspec.structs.replace(mutation, rejection=under_older_contract(rejected.rejection()))
+
+    def _with_step(self, mutation: Mutation, contract: Contract) -> Mutation:
+        """Give an undo the step that it reverts. An undo of mutations without effect becomes an empty edit."""
+        edit = mutation.body
+        if not isinstance(edit, Edit) or not edit.reverts or mutation.rejection:
+            return mutation
+        try:
+            with closing(self._databases.log_reader()) as connection:
+                reader = UndoReader(
+                    self.log, connection, contract, self._upgrades(), lambda at: self._translation(contract, at, at + 1)
+                )
+                step = reader.read(mutation.user, mutation.id.client if mutation.id else None, edit.reverts)
+        except Rejected as rejected:
+            return msgspec.structs.replace(mutation, rejection=rejected.rejection())
+        return msgspec.structs.replace(mutation, body=Edit(()) if step is None else Edit(edit.operations, step=step))
+
+    def _upgrades(self) -> list[ContractChange]:
+        if self._contract_changes is None:
+            with closing(self._databases.data("read")) as reader:
+                self._contract_changes = contract_changes(reader)
+        return self._contract_changes
+
+    def _translation(self, current: Contract, start: int, end: int) -> Translation:
+        """Translates through the upgrades `[start:end]`. Raises Rejected if the log lacks one of their contracts."""
+        key = self._translations_key + start.to_bytes(8) + end.to_bytes(8)
+        translation = TRANSLATIONS.find(key)
+        if translation is None:
+            upgrades = self._upgrades()
+            later = current if end == len(upgrades) else Contract.parse(self._former_contract(upgrades[end]))
+            translation = self._translations(self._former_contract(upgrades[start]), later, upgrades[start:end])
+            TRANSLATIONS.put(key, translation, translation.memory_bytes)
+        return translation
+
+    def _former_contract(self, upgrade: ContractChange) -> dict[str, Any]:
+        document = self.log.contract(upgrade.former)
+        if document is None:
+            raise Rejected(UNKNOWN_CONTRACT.code, UNKNOWN_CONTRACT.message)
+        return document
 
     def _prepared_result(self, prepared: PreparedChanges) -> ExecutionResult:
         """Return the changes of a finished interactive transaction, or a conflict if another commit came first."""
@@ -284,6 +313,8 @@ def _build_commit(version: int, at: int, mutation: Mutation, result: ExecutionRe
         mutation.tag,
         result.skipped,
         by_name=mutation.user_name,
+        moves=result.moves,
+        unreverted=result.unreverted,
     )
     if isinstance(body, PreparedChanges) and body.restored is not None:
         return msgspec.structs.replace(commit, kind="rollback", restored=body.restored)

@@ -107,6 +107,11 @@ class Table:
         return self.own_key in (("_id",), (ROWID,)) and not self.singleton
 
     @property
+    def parent_key(self) -> tuple[str, ...]:
+        """The key columns that name the parent row of a nested list."""
+        return self.key[: len(self.key) - len(self.own_key)]
+
+    @property
     def key_columns(self) -> tuple[Column, ...]:
         return tuple(self.columns[name] for name in self.key)
 

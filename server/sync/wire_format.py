@@ -31,16 +31,19 @@ from ..common.model import (
     Key,
     Mutation,
     MutationId,
+    MutationRange,
     Operation,
     Rejection,
     Row,
     ValidationError,
 )
-from ..common.names import mutation_id
+from ..common.names import is_project_id, mutation_id
 from ..schema.roles.scope import MAX_SELECTION_BYTES
 
 #: Maximum number of operations in one mutation. Split larger ones into several mutations.
 MAX_OPERATIONS = 200_000
+#: Maximum number of mutations that one undo reverts.
+MAX_REVERTED = 100_000
 
 Types = Mapping[str, Mapping[str, str]]
 T = TypeVar("T")
@@ -64,6 +67,7 @@ class DecodedPush(Struct):
     call: str | None = None
     args: Raw = Raw()
     only: Raw = Raw()
+    reverts: Raw = Raw()
 
 
 class _PushId(Struct):
@@ -125,7 +129,7 @@ def _reject_malformed(raw: bytes | str, user: str, why: str) -> Mutation:
 
 def _body_hash(push: DecodedPush) -> bytes:
     digest = hashlib.sha256()
-    for part in (push.changes, push.expect, push.args):
+    for part in (push.changes, push.expect, push.args, push.reverts):
         digest.update(part)
         digest.update(b"\x00")
     options = [push.missing, push.tag, push.call]
@@ -134,6 +138,8 @@ def _body_hash(push: DecodedPush) -> bytes:
 
 
 def _decode_body(push: DecodedPush) -> Edit | FunctionCall:
+    if push.reverts:
+        return _decode_undo(push)
     if push.call is not None:
         if not push.triggers:
             raise Rejected("invalid", "triggers: can be turned off only for row operations")
@@ -144,10 +150,33 @@ def _decode_body(push: DecodedPush) -> Edit | FunctionCall:
     if push.missing not in ("reject", "skip"):
         raise Rejected("invalid", 'missing: must be "reject" or "skip"')
     if not bytes(push.changes):
-        raise Rejected("invalid", "changes: missing; a push needs `changes` or `call`")
+        raise Rejected("invalid", "changes: missing; a push needs `changes`, `call` or `reverts`")
     operations = _decode_items(push.changes, "changes", _operation)
     expectations = _decode_items(push.expect, "expect", _expectation) if bytes(push.expect) else ()
     return Edit(operations, expectations, "skip" if push.missing == "skip" else "reject", push.triggers)
+
+
+def _decode_undo(push: DecodedPush) -> Edit:
+    if push.call is not None or push.args or push.expect or push.only or push.missing != "reject" or not push.triggers:
+        raise Rejected("invalid", "reverts: cannot be combined with call, args, expect, only, missing or triggers")
+    reverts = _decode_items(push.reverts, "reverts", _mutation_range)
+    if not reverts:
+        raise Rejected("invalid", "reverts: must name at least one mutation")
+    if sum(each.last - each.first + 1 for each in reverts) > MAX_REVERTED:
+        raise Rejected("too_large", f"reverts: more than {MAX_REVERTED:,} mutations")
+    return Edit(_decode_items(push.changes, "changes", _operation) if push.changes else (), reverts=reverts)
+
+
+def _mutation_range(item: Any, index: int) -> MutationRange:
+    match item:
+        case [str(client), first, last] if type(first) is type(last) is int:
+            if is_project_id(client) and 0 < first <= last < SAFE_INTEGER:
+                return MutationRange(client, first, last)
+    raise Rejected(
+        "invalid",
+        f"reverts/{index}: must be [client, first counter, last counter]",
+        (ValidationError("is not a range of mutations", pointer=f"/reverts/{index}"),),
+    )
 
 
 def _decode_selection(push: DecodedPush) -> str | None:
@@ -198,13 +227,13 @@ def _operation(change: Any, index: int) -> Operation:
     if type(change) is list and 3 <= len(change) <= 5:
         op, table, key, values = (*change, None)[:4]
         if type(table) is str and type(key) is list:
-            if op in ("i", "u", "s") and type(values) is dict:
+            if op in ("i", "u", "s", "m") and type(values) is dict:
                 return Operation(op, table, decode_key(key, table), decode_row(values, table, key))
             if op == "d":
                 return Operation("d", table, decode_key(key, table), {})
     raise Rejected(
         "invalid",
-        f'changes/{index}: must be ["i" | "u" | "s", table, key, {{columns}}] or ["d", table, key]',
+        f'changes/{index}: must be ["i" | "u" | "s" | "m", table, key, {{columns}}] or ["d", table, key]',
         (ValidationError("is not an operation", pointer=f"/changes/{index}"),),
     )
 
@@ -278,6 +307,10 @@ def encode_commit(commit: Commit, types: Types) -> EncodedCommit:
         out["tag"] = commit.tag
     if commit.skipped:
         out["skipped"] = commit.skipped
+    if commit.moves:
+        out["moves"] = commit.moves
+    if commit.unreverted:
+        out["unreverted"] = commit.unreverted
     if commit.kind == "schema":
         out |= {"contract": commit.contract, "contract_hash": commit.contract_hash, "steps": commit.steps}
         if commit.contract_number:

@@ -13,13 +13,12 @@ from typing import Any, NamedTuple
 
 import apsw
 
-from ...common.model import Edit, EncodedCommit, Expectation, Key, Operation, Value
+from ...common.model import SERVER_USER, Edit, EncodedCommit, Expectation, Key, Operation, Value
 from ...common.sql_syntax import quoted
 from ...schema.contract import Contract
 from ...sql.reads import consistent_read
 from ...sql.statement_runner import StatementRunner
 from ...sync.mutations import row_sql
-from ...sync.text.text_resets import COMPACTING_USER
 from ...sync.wire_format import decode_commit
 
 
@@ -78,7 +77,7 @@ def changed_texts(contract: Contract, commits: Iterable[EncodedCommit]) -> dict[
                     found.setdefault(TextId(name, change.key[:-1]), False)
                 elif change.op == "u" and change.table == table.name and column.name in (change.new or ()):
                     text = TextId(name, change.key)
-                    found[text] = found.get(text, False) or commit.by != COMPACTING_USER
+                    found[text] = found.get(text, False) or commit.by != SERVER_USER
     return found
 
 

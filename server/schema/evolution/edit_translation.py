@@ -7,7 +7,7 @@ removed properties are dropped.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import closing
 from functools import cache
 from typing import Any
@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from ...common.errors import MAX_ERRORS, Rejected
 from ...common.json_values import encode_value
-from ...common.model import Edit, Expectation, NameChanges, Operation, Row, ValidationError
+from ...common.model import Change, Commit, Edit, Expectation, NameChanges, Operation, Row, Unreverted, ValidationError
 from ..canonical_json import InvalidValue
 from ..contract import Contract
 from ..contract_column import Column, describe_value
@@ -51,6 +51,21 @@ class Translation:
             raise Rejected("contract_changed", f"the contract has changed: {reported[0].message}", reported)
         indexes = tuple(operations) if len(operations) < len(edit.operations) else ()
         return replace(edit, operations=tuple(operations.values()), expect=expect, indexes=indexes)
+
+    def commit(self, commit: Commit, lost: Iterable[Unreverted]) -> tuple[Commit, list[Unreverted]]:
+        """Translate the changes of a commit for its undo. Adds the former values that no longer fit to `lost`."""
+        now_lost = [replace(each, table=self.renames.tables.get(each.table or "", each.table)) for each in lost]
+        changes: list[Change] = []
+        indexes: dict[int, int] = {}
+        for index, change in enumerate(commit.changes):
+            table = self._table(change.table)
+            if table is not None and table.error is not None:
+                now_lost.append(Unreverted("unknown", table.name, list(map(encode_value, change.key))))
+            else:
+                indexes[index] = len(changes)
+                changes.append(change if table is None else table.change(change, now_lost))
+        moves = tuple([(indexes[delete], indexes[insert]) for delete, insert in commit.moves if delete in indexes])
+        return replace(commit, changes=tuple(changes), moves=moves), now_lost
 
     def _operations(
         self, operations: tuple[Operation, ...], errors: list[ValidationError]
@@ -177,6 +192,19 @@ class TableChanges:
                 changed = f"{name} of {self.name} has changed from {old.type_name} to {new.type_name}"
                 errors.append(self._error(source, old, f"{changed}, which cannot hold {describe_value(value)}"))
         return self.added | values if is_new else values
+
+    def change(self, change: Change, lost: list[Unreverted]) -> Change:
+        """Translate both sides of a logged change. Adds the old values that no longer fit to `lost`."""
+        source = Operation("u" if change.op == "u" else "i", self.name, change.key, {})
+        old, new = (None if row is None else dict(self.values(source, row, [])) for row in (change.old, change.new))
+        for former, cell in (change.old or {}).items():
+            name = self._names.get(former, former)
+            if name in self.dropped or (cell is not None and (old or {})[name] is None):
+                key = list(map(encode_value, change.key))
+                lost.append(Unreverted("unknown" if name in self.dropped else "rejected", self.name, key, (name,)))
+                for row in filter(None, (old, new)):
+                    row.pop(name, None)
+        return Change(change.op, self.name, change.key, new, old)
 
     def _error(self, source: Operation | Expectation, column: Column, message: str) -> ValidationError:
         return ValidationError(message, self.name, list(source.key), column.pointer)

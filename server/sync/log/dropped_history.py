@@ -37,6 +37,12 @@ REMOVE_DETAILS = """
 UPDATE outcomes SET details=CAST(json_set(?, '$.code', CAST(details AS TEXT)->>'code') AS BLOB)
 WHERE kind=? AND version<=?
 """
+#: The rows that an undo has left alone keep only their reasons.
+REMOVE_UNREVERTED_KEYS = """
+UPDATE outcomes SET details=(
+  SELECT CAST(json_group_array(json_object('reason', value->>'reason')) AS BLOB) FROM json_each(CAST(details AS TEXT)))
+WHERE CAST(details AS TEXT) LIKE '[{%' AND version<=?
+"""
 DROPPED_REJECTION = msgspec.json.encode(Rejection("", "the details were dropped with the project's history")).decode()
 
 
@@ -71,6 +77,7 @@ def remove_details(connection: apsw.Connection, version: int) -> None:
     """Remove the names of earlier versions, and the values that the outcomes up to this version quote."""
     connection.execute("DELETE FROM named_versions WHERE version<?", (version,))
     connection.execute(REMOVE_DETAILS, (DROPPED_REJECTION, OUTCOME_KINDS.index("rejected"), version))
+    connection.execute(REMOVE_UNREVERTED_KEYS, (version,))
 
 
 def store_kept(connection: apsw.Connection, pieces: Mapping[int, bytes], commits: Sequence[EncodedCommit]) -> None:

@@ -36,6 +36,7 @@ from ...common.model import (
     NamedVersion,
     Outcome,
     Rejection,
+    Unreverted,
 )
 
 FORMAT = 1
@@ -48,6 +49,7 @@ EntryKind = Literal["commits", "part", "base", "publish", "published", "named_ve
 OUTCOME_KINDS: tuple[Literal["committed", "no_op", "rejected"], ...] = ("committed", "no_op", "rejected")
 
 _decode_rejection = msgspec.json.Decoder(Rejection).decode
+_decode_unreverted = msgspec.json.Decoder(tuple[Unreverted, ...]).decode
 _decode_skipped = msgspec.json.Decoder(tuple[int, ...]).decode
 
 
@@ -213,8 +215,8 @@ def decode(body: bytes) -> LogEntry:
 
 
 def encode_outcome(outcome: Outcome) -> tuple[int, int, bytes | None]:
-    """The kind, the version, and the rejection or the skipped operations as JSON."""
-    details = outcome.rejection or outcome.skipped
+    """The kind, the version, and as JSON the rejection, the skipped operations or what an undo has left alone."""
+    details = outcome.rejection or outcome.skipped or outcome.unreverted
     return OUTCOME_KINDS.index(outcome.kind), outcome.version, msgspec.json.encode(details) if details else None
 
 
@@ -223,6 +225,8 @@ def decode_outcome(kind: int, version: int, details: bytes | None) -> Outcome:
         return Outcome(OUTCOME_KINDS[kind], version)
     if OUTCOME_KINDS[kind] == "rejected":
         return Outcome("rejected", version, _decode_rejection(details))
+    if details.startswith(b"[{"):
+        return Outcome(OUTCOME_KINDS[kind], version, unreverted=_decode_unreverted(details))
     return Outcome(OUTCOME_KINDS[kind], version, skipped=_decode_skipped(details))
 
 

@@ -17,12 +17,13 @@ import apsw
 from msgspec.structs import replace
 
 from ...common.errors import Damaged, HistoryDropped
-from ...common.model import Base, EncodedCommit, MutationId, NamedVersion, Outcome
+from ...common.model import Base, EncodedCommit, MutationId, MutationRange, NamedVersion, Outcome
 from ..history import named_versions
 from ..sqlite_transaction import transaction, vacuum
 from ..wire_format import decode_commit
 from . import digests, dropped_history
 from .log_entry import (
+    OUTCOME_KINDS,
     LogEntry,
     LogRecord,
     LogStart,
@@ -60,10 +61,11 @@ SET_CLIENT = (
 )
 ADD_CONTRACT = "INSERT OR IGNORE INTO contracts(hash, version, document) VALUES(?,?,?)"
 ADD_PIECE = "INSERT OR IGNORE INTO pieces(hash, reference) VALUES(?,?)"
-#: Deletes outcomes older than 30 days, but keeps the last 1,000 of each client (SPEC M5).
-DELETE_OLD_OUTCOMES = """
+#: The last outcomes of each client never expire (SPEC M5).
+KEPT_OUTCOMES = 1000
+DELETE_OLD_OUTCOMES = f"""
 DELETE FROM outcomes WHERE at<?1 AND counter<=
-  (SELECT counter FROM clients WHERE clients.client=outcomes.client)-1000
+  (SELECT counter FROM clients WHERE clients.client=outcomes.client)-{KEPT_OUTCOMES}
 """
 #: Cheap test for commits with a contract. Other commits can contain this text too, so decode to be sure.
 CONTRACT_MARK = b'"contract_hash":'
@@ -72,6 +74,7 @@ LAST_VERSION = "SELECT version FROM entries WHERE version IS NOT NULL ORDER BY s
 LAST_COMPLETE_ENTRY = "SELECT seq, version, digest FROM entries WHERE version IS NOT NULL ORDER BY seq DESC LIMIT 1"
 FIND_CONTRACT = "SELECT document FROM contracts WHERE hash=?"
 FIND_OUTCOME = "SELECT body_hash, kind, version, details FROM outcomes WHERE client=? AND counter=?"
+FIND_OUTCOMES = "SELECT kind, version FROM outcomes WHERE client=? AND counter BETWEEN ? AND ?"
 FIND_PIECE = "SELECT reference FROM pieces WHERE hash=?"
 FIND_CLIENT = "SELECT user, counter FROM clients WHERE client=?"
 ENTRIES_AFTER = "SELECT seq, kind, version, digest, body FROM entries WHERE seq>? ORDER BY seq"
@@ -329,6 +332,17 @@ class ProjectLog:
     def outcome(self, id: MutationId) -> StoredOutcome | None:
         row = self._connection.execute(FIND_OUTCOME, id).fetchone()
         return None if row is None else StoredOutcome(row[0], decode_outcome(*row[1:]))
+
+    def committed_versions(self, mutations: MutationRange) -> list[int] | None:
+        """Return the versions that these mutations created. None if some of their outcomes may have expired.
+
+        A recent mutation without an outcome was refused before it reached the log, or a restore has removed it.
+        """
+        rows: list[Any] = self._connection.execute(FIND_OUTCOMES, mutations).fetchall()
+        _, counter = self.client(mutations.client) or ("", 0)
+        if len(rows) <= mutations.last - mutations.first and mutations.first <= counter - KEPT_OUTCOMES:
+            return None
+        return [version for kind, version in rows if OUTCOME_KINDS[kind] == "committed"]
 
     def client(self, client: str) -> tuple[str, int] | None:
         """Return the user that a client id belongs to, and its last counter. None if the client is unknown."""

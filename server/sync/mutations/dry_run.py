@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 import apsw
 from msgspec import Struct
+from msgspec.structs import replace
 
 from ...common.errors import BatchTooLarge, Rejected
 from ...common.model import (
@@ -21,12 +22,15 @@ from ...common.model import (
     Edit,
     FunctionCall,
     Key,
+    Moves,
     Mutation,
     Rejection,
     Result,
     Row,
     Sql,
     Statement,
+    UndoStep,
+    Unreverted,
     ValidationError,
 )
 from ...common.sql_syntax import quoted
@@ -41,17 +45,23 @@ from . import row_sql
 from .change_capture import ChangeCapture
 from .commit_limits import MAX_BYTES, check_commit_limits
 from .function_transaction import Caller, Runner, Transaction, run_sql
+from .moved_rows import find_moves
 from .row_checks import RowChecks
 from .row_operations import RowOperations
 from .scope_check import ScopeCheck, bind_write_scope
 from .scope_rejections import without_hidden
 from .server_functions import ServerFunction
 from .touched_rows import TouchedRows, changes_between
+from .undo_plan import UndoPlan
 
 #: Maximum number of rows that a rollback may leave out.
 MAX_SKIPPED = 1000
 #: Scopes that stay bound between mutations.
 CACHED_SCOPES = 32
+#: After these rejections, an undo is tried again without the rows that they name: this often, or up to this many rows.
+ROW_CODES = ("invalid", "unique", "exists", "reference", "cycle", "text_reset")
+MAX_UNDO_ATTEMPTS = 20
+MAX_UNDO_ROWS = 50_000
 LIMIT_CODES = ("over_budget", "too_large")
 
 
@@ -76,6 +86,8 @@ class ExecutionResult(Struct, frozen=True):
     results: tuple[Result, ...] | None = None
     #: Approximate bytes of the changes as JSON.
     size: int = 0
+    moves: Moves = ()
+    unreverted: tuple[Unreverted, ...] = ()
 
 
 class DryRun:
@@ -253,8 +265,11 @@ class DryRun:
     def _watch(self, mutation: Mutation) -> None:
         """Create the capture triggers of all tables that the mutation may write to, before the transaction begins."""
         if isinstance(mutation.body, Edit) and not self._has_triggers:
-            for operation in mutation.body.operations:
-                for table in self._affected.get(operation.table, ()):
+            named = {operation.table for operation in mutation.body.operations}
+            if mutation.body.step is not None:
+                named.update(row.table for row in mutation.body.step.rows)
+            for name in named:
+                for table in self._affected.get(name, ()):
                     self._capture.watch(self._shapes[table])
         else:
             for shape in self._shapes.values():
@@ -265,6 +280,42 @@ class DryRun:
             return ExecutionResult(rejection=mutation.rejection)
         if self._has_triggers or not isinstance(mutation.body, Edit):
             self._runner.begin()
+        if type(mutation.body) is Edit and mutation.body.step is not None:
+            return self._undo(index, mutation, mutation.body, mutation.body.step)
+        return self._attempt(index, mutation)
+
+    def _undo(self, index: int, mutation: Mutation, typing: Edit, step: UndoStep) -> ExecutionResult:
+        """Revert what still can be. Rows that the checks refuse are left alone, and the rest is tried again."""
+        refused: list[ValidationError] = []
+        tried: Edit | None = None
+        rejection: Rejection | None = None
+        for _ in range(min(MAX_UNDO_ATTEMPTS, 2 + MAX_UNDO_ROWS // (len(step.rows) + len(typing.operations) + 1))):
+            try:
+                bound = None if mutation.role is None else self._bind_scope(mutation.role, mutation.user, None)
+                plan = UndoPlan(self._connection, self._contract, bound, step, refused)
+                edit = plan.edit(typing.operations, self._has_triggers)
+            except Rejected as rejected:
+                return ExecutionResult(rejection=rejected.rejection())
+            if edit == tried:
+                break
+            tried = edit
+            try:
+                result = self._attempt(index, replace(mutation, body=edit, contract=None))
+            except _RolledBack as rolled_back:
+                raise _RolledBack(index, plan.without_hidden(rolled_back.rejection)) from None
+            if result.rejection is None:
+                # If nothing is left, the rejection explains more. But a reset has removed the typing already.
+                if rejection and rejection.code != "text_reset" and not result.changes:
+                    break
+                return replace(result, skipped=(), unreverted=plan.unreverted())
+            rejection = result.rejection
+            if rejection.code not in ROW_CODES:
+                break
+            refused += {(each.table, repr(each.key), each.pointer): each for each in rejection.errors}.values()
+        assert rejection is not None, "the first attempt has run"
+        return ExecutionResult(rejection=plan.without_hidden(rejection))
+
+    def _attempt(self, index: int, mutation: Mutation) -> ExecutionResult:
         self._connection.execute("SAVEPOINT mutation")
         start = self._seq
         bytes_before = self._batch_bytes
@@ -279,9 +330,10 @@ class DryRun:
                 plain = type(body) is Edit and len(body.operations) == 1 and not self._has_triggers
                 is_single_update = plain and len(self._changes) == 1 and self._changes[0].op == "u"
                 changes = self._checked_changes(start, is_single_update)
+                moves = find_moves(changes, self._operations.former_keys) if type(body) is Edit else ()
             else:
                 results = None
-                skipped, changes = self._edit_in_scope(mutation, start)
+                skipped, changes, moves = self._edit_in_scope(mutation, start)
             if self._contract.shared_texts and isinstance(body, Edit):
                 self._text_resets.check(changes, mutation.user)
         except (Rejected, UnicodeDecodeError) as problem:
@@ -294,7 +346,7 @@ class DryRun:
             return ExecutionResult(rejection=rejection if is_current else under_older_contract(rejection))
         self._connection.execute("RELEASE mutation")
         self._changed_in_batch |= {(change.table, change.key) for change in changes}
-        return ExecutionResult(tuple(changes), tuple(skipped), results=results, size=self._batch_bytes - bytes_before)
+        return ExecutionResult(tuple(changes), tuple(skipped), None, results, self._batch_bytes - bytes_before, moves)
 
     def _checked_changes(self, start: int, is_single_update: bool = False) -> list[Change]:
         """Check the mutation's result and return its changes. Raises Rejected or UnicodeDecodeError."""
@@ -315,8 +367,8 @@ class DryRun:
         # SQLite reports some changes out of order, for example if a cascade changes a key in its own table.
         return self._derive_changes([(table, key) for table, key, _ in touched], start)
 
-    def _edit_in_scope(self, mutation: Mutation, start: int) -> tuple[list[int], list[Change]]:
-        """Run and check an edit with a role or a selection. Returns the skipped operations and the changes."""
+    def _edit_in_scope(self, mutation: Mutation, start: int) -> tuple[list[int], list[Change], Moves]:
+        """Run and check an edit with a role or a selection. Returns the skipped operations, changes and moves."""
         edit = mutation.body
         assert isinstance(edit, Edit), "only edits get a role or a selection"
         bound = self._bind_scope(mutation.role, mutation.user, mutation.only)
@@ -339,7 +391,7 @@ class DryRun:
         except Rejected as rejected:
             raise (without_hidden(rejected, check.scope, check.named) if check.hides else rejected) from None
         self._batch_bytes += size
-        return skipped, changes
+        return skipped, changes, find_moves(changes, check.former_keys)
 
     def _execute(self, mutation: Mutation) -> tuple[list[int], tuple[Result, ...] | None]:
         """Execute the mutation. Returns the skipped operations, and the results of its statements if requested."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from typing import Any
 
 import apsw
 
@@ -34,6 +35,8 @@ class RowOperations:
         self._connection = connection
         self._contract = contract
         self._touched_since = touched_since
+        #: The `FormerKeys` of the last edit.
+        self.former_keys: dict[tuple[str, Key], Key] = {}
 
     def run(self, edit: Edit, collect_changes: Callable[[], None]) -> list[int]:
         """Run an edit. `collect_changes` is called after each statement. Returns `Outcome.skipped`; raises Rejected.
@@ -42,6 +45,7 @@ class RowOperations:
         Cycles are broken with a temporary NULL (SPEC M12). So are long chains, whose retries would take
         quadratic time.
         """
+        self.former_keys = {}
         for expectation in edit.expect:
             self._check_expectation(expectation)
         skipped: list[int] = []
@@ -59,6 +63,9 @@ class RowOperations:
                 if len(remaining) == len(before) == len(collided):
                     raise remaining[0][1]
             collided = remaining
+        for operation in edit.final:
+            self._update_differing(operation)
+            collect_changes()
         return sorted(skipped)
 
     def _run_pass(
@@ -98,8 +105,10 @@ class RowOperations:
                 raise _rejection("invalid", operation, "a singleton cannot be deleted")
             self._connection.execute(row_sql.delete(table.name, table.key), key)
             return True
-        row = table.rules.store(key, operation.values)
+        new_key, row = stored_values(table, key, operation)
         try:
+            if operation.op == "m":
+                return self._move(table, key, new_key, row)
             if operation.op == "u" or table.singleton:
                 if operation.op == "i":
                     raise _rejection("exists", operation, "a singleton always exists; update it")
@@ -123,6 +132,28 @@ class RowOperations:
         self._connection.execute(row_sql.update(table.name, table.key, tuple(row)), (*row.values(), *key))
         return bool(self._connection.changes())
 
+    def _update_differing(self, operation: Operation) -> None:
+        table = self.table(operation.table)
+        found = self.read(table, operation.key, tuple(operation.values))
+        if found is not None:
+            wanted = table.rules.store(operation.key, operation.values)
+            stored = table.rules.store(operation.key, dict(zip(wanted, found, strict=True)))
+            if cells := {name: cell for name, cell in wanted.items() if not same_value(cell, stored[name])}:
+                self.run_one(Operation("u", table.name, operation.key, cells))
+
+    def _move(self, table: Table, key: Key, new_key: Key, row: Row) -> bool:
+        """Give the rows that begin with `key` another one, and do the same in their nested lists."""
+        columns = table.key[: len(key)]
+        sql = row_sql.rekey(table.name, columns, (*columns, *row), table.key)
+        moved: list[Any] = self._connection.execute(sql, (*new_key, *row.values(), *key)).fetchall()
+        for now in moved:
+            former = (*key, *now[len(key) :])
+            self.former_keys[table.name, now] = self.former_keys.pop((table.name, former), former)
+        for nested in self._contract.tables.values() if moved and new_key != key else ():
+            if nested.parent == table.name:
+                self._move(nested, key, new_key, {})
+        return bool(moved)
+
     def _insert(self, table: Table, key: Key, row: Row, operation: Operation) -> None:
         """List all columns not filled by SQLite, so that most inserts into a table share one prepared statement."""
         cells = dict(zip(table.key, key, strict=True)) | row
@@ -140,7 +171,7 @@ class RowOperations:
         """Set the unique columns that an operation will write to NULL. Returns False if there is nothing to clear."""
         table = self.table(operation.table)
         columns = sorted({c for group in table.unique for c in group if c in operation.values and c not in table.key})
-        if not columns or operation.op not in ("u", "s"):
+        if not columns or operation.op not in ("u", "s", "m"):
             return False
         sets = ", ".join(f"{quoted(column)}=NULL" for column in columns)
         key = table.rules.store_key(operation.key)
@@ -168,6 +199,15 @@ class RowOperations:
         sql = row_sql.select(table.name, table.key, columns)
         row: tuple[Value, ...] | None = self._connection.execute(sql, key).fetchone()
         return row if row is None or columns else ()
+
+
+def stored_values(table: Table, key: Key, operation: Operation) -> tuple[Key, Row]:
+    """The key of a row after an operation, and the other cells that it writes. Raises Rejected."""
+    if operation.op == "m":
+        if table.parent is None or not operation.values.keys() >= set(table.parent_key):
+            raise _rejection("invalid", operation, "a move needs a row of a nested list, and the key of its new parent")
+        key = table.rules.store_key((*map(operation.values.get, table.parent_key), *key[len(table.parent_key) :]))
+    return key, table.rules.store(key, operation.values)
 
 
 def _constraint_rejection(problem: apsw.ConstraintError, operation: Operation, hides: bool) -> Rejected:

@@ -54,6 +54,12 @@ def update(table: str, key: Names, columns: Names) -> str:
 
 
 @lru_cache(CACHED_STATEMENTS)
+def rekey(table: str, match: Names, columns: Names, key: Names) -> str:
+    """Update the rows that begin with a key, and return their new keys."""
+    return f"{update(table, match, columns)} RETURNING {column_list(key)}"
+
+
+@lru_cache(CACHED_STATEMENTS)
 def delete(table: str, key: Names) -> str:
     return f"DELETE FROM main.{quoted(table)} WHERE {where(key)}"
 

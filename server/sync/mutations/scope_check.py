@@ -22,9 +22,11 @@ from ...schema.contract_table import ForeignKey, Table
 from ...schema.roles.row_filter import RowMatcher
 from ...schema.roles.scope import Scope, bind_scope, is_visible_reference
 from ...schema.roles.unknown_names import unknown_column, unknown_table
+from ..history.version_diff import combine_changes, row_change
 from ..log.apply_changes import same_value
 from ..wire_format import encode_key
-from .row_operations import RowOperations, TouchedSince, abbreviate
+from .moved_rows import find_moves, former_keys_of
+from .row_operations import RowOperations, TouchedSince, abbreviate, stored_values
 from .scope_rows import ChangedRow, Columns, RowName, RowReader, RowState, cells_of, changed_rows, tested_columns
 
 NOT_WRITABLE = "your role cannot change this row"
@@ -135,6 +137,8 @@ class ScopeCheck(RowOperations):
                 raise self._rejected(table.name, key, fault)
             if (table.name, key) not in self._outside:
                 self.named.add((table.name, key))
+            if operation.op == "m" and self._held_row(table, key) is not None:
+                self.named.add((table.name, stored_values(table, key, operation)[0]))
         self._find_missed_deletes(edit)
         if has_triggers and self.hides:
             self._check_passing_references(edit)
@@ -155,18 +159,22 @@ class ScopeCheck(RowOperations):
 
     def run_one(self, operation: Operation) -> bool:
         """Also returns False for a delete that misses."""
-        if self._outside or self._missed:
+        if self._outside or self._missed or self.former_keys:
             table = self.table(operation.table)
             key = table.rules.store_key(operation.key)
             if operation.op == "d" and (table.name, key) in self._missed:
                 return False
-            if (table.name, key) in self._outside:
-                table.rules.store(key, operation.values)  # raises as for a missing row
+            if self._is_unreachable(table, key):
+                stored_values(table, key, operation)  # raises as for a missing row
                 return operation.op == "d"
         return super().run_one(operation)
 
     def read(self, table: Table, key: Key, columns: Columns) -> tuple[Value, ...] | None:
-        return None if (table.name, key) in self._outside else super().read(table, key, columns)
+        return None if self._is_unreachable(table, key) else super().read(table, key, columns)
+
+    def _is_unreachable(self, table: Table, key: Key) -> bool:
+        """Step 1 has not seen the rows that a move has brought here, and they may be hidden."""
+        return (table.name, key) in self._outside or (self.hides and (table.name, key) in self.former_keys)
 
     def check_changes(self, changes: list[Change]) -> None:
         """Step 2. The role comes first, so that `outside_selection` means that only the selection is at fault."""
@@ -175,6 +183,8 @@ class ScopeCheck(RowOperations):
         for row in rows:
             self._rows_before.replace(row.table, row.key, row.before)
             self._rows_after.replace(row.table, row.key, row.after)
+        if self.former_keys:
+            rows = self._with_moves(rows, changes)
         for find_fault in (self._role_fault, self._selection_fault) if self._has_selection else (self._role_fault,):
             for row in rows:
                 if (fault := find_fault(row)) is None:
@@ -183,6 +193,25 @@ class ScopeCheck(RowOperations):
                     code = fault.code if fault.code in SIDE_EFFECTS else "forbidden"
                     raise Rejected(code, SIDE_EFFECTS[code])
                 raise self._rejected(row.table, row.key, fault)
+
+    def _with_moves(self, rows: list[ChangedRow], changes: list[Change]) -> list[ChangedRow]:
+        """A move counts as an update of the row's parent. The unchanged rows of its lists follow, even if hidden."""
+        by_name = {(row.table, row.key): row for row in rows}
+        cells = {(each.table, each.key): each.new or each.old or {} for each in combine_changes(changes)}
+        former_keys = former_keys_of(changes, find_moves(changes, self.former_keys))
+        for (name, key), former in former_keys.items():
+            table = self.table(name)
+            source = by_name.pop((name, former))
+            update = row_change(name, key, cells[name, former], cells[name, key])
+            changed = list(update.new or ()) if update else []
+            length = len(table.parent_key)
+            if former_keys.get((table.parent or "", key[:length])) != former[:length]:
+                changed += table.parent_key
+            if changed:
+                by_name[name, key] = by_name[name, key]._replace(before=source.before, changed=changed)
+            else:
+                del by_name[name, key]
+        return list(by_name.values())
 
     def _check_names(self, source: Operation | Expectation, columns: Iterable[str]) -> None:
         rules = self.scope.tables.get(source.table)
@@ -241,9 +270,10 @@ class ScopeCheck(RowOperations):
         if row is None:
             return None
         is_writable = rules.can_write and self._before.contains(rules.writable, row)
-        if operation.op == "d":
+        if operation.op in ("d", "m"):
             is_allowed = is_writable and rules.changeable is None
-            return None if is_allowed else Fault("forbidden", "your role cannot delete this row")
+            verb = "delete" if operation.op == "d" else "move"
+            return None if is_allowed else Fault("forbidden", f"your role cannot {verb} this row")
         if is_writable and (rules.changeable is None or operation.values.keys() <= rules.changeable):
             return None
         new = table.rules.store(key, operation.values)
@@ -264,10 +294,11 @@ class ScopeCheck(RowOperations):
             key = table.rules.store_key(operation.key)
             original = self._held_row(table, key)
             row = rows.get((table.name, key), original)
-            if operation.op == "d" or (operation.op == "u" and row is None):
+            if operation.op == "d" or (operation.op in ("u", "m") and row is None):
                 rows[table.name, key] = None
                 continue
-            row = (row or dict(zip(table.key, key, strict=True))) | table.rules.store(key, operation.values)
+            new_key, cells = stored_values(table, key, operation)
+            row = (row or {}) | dict(zip(table.key, new_key, strict=True)) | cells
             rows[table.name, key] = row
             written.setdefault(table.name, []).append(row)
             wanted += [(table, key, *each) for each in _references_only_in(table, row, original)]

@@ -66,6 +66,7 @@ class ScopedHeader(Struct, gc=False, omit_defaults=True):
     id: tuple[str, int] | None = None
     tag: str | None = None
     skipped: list[int] | None = None
+    unreverted: list[Any] | None = None
 
 
 class _StoredCommit(ScopedHeader, gc=False):
@@ -404,5 +405,6 @@ def _without(row: Row | None, omitted: frozenset[str]) -> Row | None:
 def _scoped_commit(commit: _StoredCommit, digest: str) -> ScopedCommit:
     public = (commit.v, commit.at, commit.by, commit.kind, commit.by_name)
     for_others = encode_json(ScopedHeader(*public))[:-1] + b',"changes":['
-    for_author = encode_json(ScopedHeader(*public, commit.id, commit.tag, commit.skipped))[:-1] + b',"changes":['
+    private = (commit.id, commit.tag, commit.skipped, commit.unreverted)
+    for_author = encode_json(ScopedHeader(*public, *private))[:-1] + b',"changes":['
     return ScopedCommit(commit.v, digest, commit.by, for_others, for_author)

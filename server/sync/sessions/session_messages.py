@@ -153,7 +153,8 @@ def rejected(id: MutationId, version: int, rejection: Rejection, retry_after: fl
 def accepted(id: MutationId, outcome: Outcome) -> str:
     """Answer a push without a commit, or whose commit the feed does not send: it has passed it, or was reset."""
     skipped = {"skipped": outcome.skipped} if outcome.skipped else {}
-    return encode({"type": outcome.kind, "id": id, "version": outcome.version, **skipped})
+    unreverted = {"unreverted": outcome.unreverted} if outcome.unreverted else {}
+    return encode({"type": outcome.kind, "id": id, "version": outcome.version, **skipped, **unreverted})
 
 
 def welcome(members: Welcome, rights: ClientRights) -> str:

@@ -13,15 +13,13 @@ from typing import Any
 import apsw
 
 from ...common.errors import Rejected
-from ...common.model import Change, Key, ValidationError, Value
+from ...common.model import SERVER_USER, Change, Key, ValidationError, Value
 from ...common.sql_syntax import quoted
 from ...schema.contract import Contract
 from ..mutations import row_sql
 from ..wire_format import encode_key
 from .yjs_update import ReadBudget, YjsUpdate
 
-#: The user of the commits that compact texts.
-COMPACTING_USER = "sharelite"
 #: For one mutation: about 70,000 separate insertions. Texts with more are not checked.
 MAX_READS = 1_000_000
 MAX_CACHE_BYTES = 1 << 20
@@ -61,7 +59,7 @@ class TextResetCheck:
             for (name, key), rows in texts.items():
                 table, column = self._contract.shared_texts[name]
                 is_typing = all(row.op == "i" for row in rows) and (table.name, key) not in new_rows
-                if user == COMPACTING_USER:
+                if user == SERVER_USER:
                     self._follow_compaction(name, key, rows)
                 elif is_typing and not self._fits(name, key, rows, budget):
                     error = ValidationError(RESET, table.name, encode_key(key), column.pointer)

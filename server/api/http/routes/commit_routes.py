@@ -12,6 +12,7 @@ from msgspec import UNSET, Meta, Struct, UnsetType
 from starlette.responses import Response
 
 from ....common.errors import BadRequest, CursorGone, Restoring, ShareliteError
+from ....common.model import Unreverted
 from ....service.feed_access import CommitReader
 from ....service.permissions import ProjectAction
 from ....sync.history.row_history import CommitSummary
@@ -48,15 +49,17 @@ class Push(Struct):
     call: str | None = None
     args: dict[str, Any] | UnsetType = UNSET
     only: dict[str, Any] | None = None
+    reverts: list[tuple[str, int, int]] | UnsetType = UNSET
 
 
 class PushResult(Struct, omit_defaults=True):
     """`version`: of the commit. If the mutation was a no-op, `changed` is false. `skipped`: the indexes in
-    `changes` of the operations that missed their row."""
+    `changes` of the operations that missed their row. `unreverted`: what an undo has left alone."""
 
     version: int
     changed: bool = True
     skipped: tuple[int, ...] = ()
+    unreverted: tuple[Unreverted, ...] = ()
 
 
 class LoggedCommit(CommitSummary, frozen=True, kw_only=True):
@@ -93,7 +96,7 @@ async def push_mutation(call: ProjectCall, body: JsonBody[Push]) -> Annotated[Re
     outcome = await call.project.mutate(await body.decode(decode))
     if (rejection := outcome.rejection) is not None:
         return error_responses.plain(rejection.code, rejection.message, rejection.errors, version=outcome.version)
-    return json_response(PushResult(outcome.version, outcome.kind == "committed", outcome.skipped))
+    return json_response(PushResult(outcome.version, outcome.kind == "committed", outcome.skipped, outcome.unreverted))
 
 
 @routes.get(PROJECT + "/commits", ProjectAction.FOLLOW)
