@@ -84,6 +84,8 @@ export type Outcome =
       version: number;
       /** Rows that were not found: those of updates with `missing: 'skip'`, and of deletes in a scope. */
       skipped?: string[];
+      /** What an undo or redo has left alone. */
+      unreverted?: SkippedPath[];
     }
   | { kind: 'rejected'; id: MutationId; version: number; rejection: Rejection };
 
@@ -293,14 +295,14 @@ export interface Draft<P = Registered> {
 
 /** A place that an undo or redo did not change, and why. */
 export interface SkippedPath {
+  /** Empty for places that the server does not name, because the role may not see them or they are too many. */
   path: string;
   /**
    * `changed`: it was written again since. `not_found`: its row was deleted. `exists`: a row with the same key exists again.
    * `referenced`: rows of other users refer to it. `unknown`: the contract no longer has it. `rejected`: the contract or the
-   * server does not allow the change. `outside_selection`: it needs a row that the selection leaves out. The step stays
-   * where it is, and can be undone after `select` has loaded the row.
+   * server does not allow the change.
    */
-  reason: 'changed' | 'not_found' | 'exists' | 'referenced' | 'unknown' | 'rejected' | 'outside_selection';
+  reason: 'changed' | 'not_found' | 'exists' | 'referenced' | 'unknown' | 'rejected';
   /** More details for the user, if there are any. */
   message?: string;
 }
@@ -309,10 +311,7 @@ export interface SkippedPath {
 export interface UndoResult {
   /** Whether anything was undone or redone in this page. Like any edit, this is visible before the server answers. */
   done: boolean;
-  /**
-   * Resolves to whether the server has applied it. After a conflict with another user, the rest of the step is sent
-   * again, and this waits for that answer.
-   */
+  /** Resolves to whether the server has changed anything. It may also undo changes of rows that are not selected. */
   confirmed: Promise<boolean>;
   /** The tag of the step, if it had one. */
   tag?: Tag;
@@ -374,7 +373,11 @@ export interface RejectedEdit {
   /**
    * What the edit would have changed in each row. `values` has properties by name, nested ones with dots: `icon.size`.
    */
-  changes: { change: 'inserted' | 'updated' | 'deleted'; path: string; values: { [property: string]: Tree } }[];
+  changes: {
+    change: 'inserted' | 'updated' | 'moved' | 'deleted';
+    path: string;
+    values: { [property: string]: Tree };
+  }[];
   /** The shared texts that it has typed into. `changes` shows each of them as a whole. */
   typed?: TypedText[];
   /** Only for an asset that could not be uploaded. Then `changes` and `mutation` are empty. */
@@ -391,7 +394,17 @@ export interface RejectedEdit {
     tag?: string;
     call?: string;
     args?: Record<string, unknown>;
+    /** Of an undo or redo, only this was sent. `changes` are what the page predicted. */
+    undo?: UndoPush;
   };
+}
+
+/** An undo or redo as it is sent: the mutations to revert, and the `changes` that undo their typing. */
+export interface UndoPush {
+  reverts: [client: string, firstCounter: number, lastCounter: number][];
+  contract?: string;
+  changes?: WireChange[];
+  tag?: string;
 }
 
 /** A shared text as its author saw it after typing, without formatting. */

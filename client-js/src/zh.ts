@@ -29,6 +29,7 @@ const CODES: Record<string, string> = {
   rate_limited: '操作过于频繁，请稍后重试',
   reference: '引用的对象不存在，或要删除的对象仍被引用',
   reset: '项目需要重新加载',
+  not_restored: '项目已有改动，撤销未能恢复这些行',
   text_reset: '文本已被重置，这些输入无法合并',
   too_large: '内容过大，请分批保存',
   unauthenticated: '尚未登录或登录已过期，请重新登录',

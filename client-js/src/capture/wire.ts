@@ -4,7 +4,7 @@
  * Input comes from other programs, so its format is always checked, and decoded rows have no prototype.
  */
 import type { Key, MutationId, Value } from '../api.js';
-import type { Change, ColumnType, ServerCommit, Operation, Row } from '../core/core-types.js';
+import type { Change, ColumnType, ServerCommit, Move, Operation, Row, Unreverted } from '../core/core-types.js';
 import { type Cell, Real } from '../engine/types.js';
 import type { Json, WireChange } from '../values.js';
 import { fromBase64, toBase64 } from './base64.js';
@@ -82,6 +82,10 @@ export function decodeChange(json: unknown): Change {
   throw new WireError(`a change must be i, u or d, not ${JSON.stringify(op)}`);
 }
 
+export function decodeMove([, table, key, now]: WireChange): Move {
+  return ['m', table, decodeKey(key), decodeRow(now)];
+}
+
 const KINDS: readonly string[] = ['edit', 'sql', 'call', 'schema', 'rollback', 'merge', 'import'];
 
 export function decodeCommit(json: unknown): ServerCommit {
@@ -97,7 +101,16 @@ export function decodeCommit(json: unknown): ServerCommit {
   const commit: ServerCommit = { ...(json as unknown as ServerCommit), changes: changes.map(decodeChange) };
   if (id === null) delete commit.id;
   if (skipped !== undefined) commit.skipped = skippedOf(skipped);
+  if (json.unreverted !== undefined) commit.unreverted = unrevertedOf(json.unreverted);
   return commit;
+}
+
+export function unrevertedOf(json: unknown = []): Unreverted[] {
+  if (!Array.isArray(json) || !json.every(isObject)) throw new WireError('`unreverted` must be a list of objects');
+  return json.map(({ reason, table, key, columns = [] }) => {
+    if (typeof reason !== 'string' || !isStrings(columns)) throw new WireError('`unreverted` has an invalid item');
+    return { reason, ...(typeof table === 'string' && { row: [table, decodeKey(key), columns] }) } as Unreverted;
+  });
 }
 
 export function skippedOf(json: unknown): number[] {

@@ -144,7 +144,7 @@ export function renamed<T extends Operation>(contract: Contract, operation: T, b
         return [now, leaf ? convertCell(leaf, leafOf(former, column), cell) : cell];
       }),
     );
-    if (table) fill(table, translated, filled, op !== 'u' && op !== 's');
+    if (table) fill(table, translated, filled, op === 'i' || op === 'd');
     const entries = Object.entries(translated);
     const isSame = entries.length === Object.keys(cells).length && entries.every(([now, cell]) => cells[now] === cell);
     return isSame ? cells : translated;

@@ -6,6 +6,7 @@ import { sameCell } from '../capture/capture.js';
 import { encodeValue, row } from '../capture/wire.js';
 import { memo } from '../memo.js';
 import { CannotApply } from './core-errors.js';
+import { netMoves, withMoves } from './moves.js';
 import { idOf, NetChanges, net } from './net-changes.js';
 import type { Failure } from './operations.js';
 import { merge, touch } from './touched.js';
@@ -15,6 +16,7 @@ import type {
   DraftId,
   EditResult,
   Key,
+  Move,
   Operation,
   Overlay,
   Rename,
@@ -53,6 +55,8 @@ export class CoreDraft {
   readonly net = new NetChanges();
   touched: TouchedRows = new Map();
   unapplied: UnappliedEdit[] = [];
+  /** The moves among the deletes and inserts of `net`. */
+  moves: Move[] = [];
   /** Incremented whenever the draft's content or state may have changed. */
   revision = 0;
   /** By row, the value below each property when the draft first wrote it, or when the user last resolved a conflict. */
@@ -89,16 +93,31 @@ export class CoreDraft {
     if (this.overlay) return new CoreDraft(this.id, { ...this.overlay, changes: this.overlay.changes.map(rename) });
     const changes = this.contents();
     const now = changes.map(rename);
-    return now.every((change, at) => change === changes[at])
+    return this.moves.length === 0 && now.every((change, at) => change === changes[at])
       ? this
       : this.replaced(now.map((change) => toUnapplied(change)));
   }
 
-  add(edited: Pick<EditResult, 'changes' | 'touched'>): void {
+  /** What saving the draft writes. */
+  operations(): readonly Operation[] {
+    return withMoves(this.net.changes(), this.moves);
+  }
+
+  /** Makes all edits unapplied. `net` has copies of moved rows, which go stale when the rows below change. */
+  restart(): void {
+    this.unapplied = this.contents().map((change) => toUnapplied(change));
+    this.net.entries.clear();
+    this.bases.clear();
+    this.moves = [];
+  }
+
+  add(edited: EditResult): void {
     for (const change of edited.changes) {
       this.net.add(change);
       this.addBase(change);
     }
+    const moves = [...netMoves([...this.moves, ...(edited.moves ?? [])])];
+    this.moves = moves.filter(([to]) => this.net.entries.has(to)).map(([, move]) => move);
     merge(this.touched, edited.touched);
     this.revision++;
   }
@@ -161,7 +180,7 @@ export class CoreDraft {
    * Restores the edits that apply again. Returns true if failed ones were split into more parts, which should then be
    * tried.
    */
-  retried(errors: ReadonlyMap<Operation, Error>, effects: readonly Change[]): boolean {
+  retried(errors: ReadonlyMap<Operation, Error>, effects: readonly Change[], moves: readonly Move[]): boolean {
     const applied = this.unapplied.filter(({ operation }) => !errors.has(operation));
     this.unapplied = this.unapplied.flatMap(({ operation, base }) => {
       const error = errors.get(operation);
@@ -172,7 +191,7 @@ export class CoreDraft {
         base: part[0] === 'u' ? pick(base, Object.keys(part[3])) : base,
       }));
     });
-    if (applied.length > 0) this.add({ changes: net(effects), touched: touch(new Map(), effects) });
+    if (applied.length > 0) this.add({ changes: net(effects), touched: touch(new Map(), effects), moves });
     for (const { operation, base } of applied) {
       const known = this.bases.get(idOf(operation));
       if (known === undefined) continue;
@@ -197,21 +216,20 @@ export class CoreDraft {
   }
 
   /** All changes of the draft. Their old values are those below when the draft first wrote there. */
-  contents(): Change[] {
-    const changes = this.net.intents().map((intent): Change => {
-      if (intent[0] === 'i') return intent;
+  contents(moves = this.moves): (Change | Move)[] {
+    const changes = withMoves(this.net.intents(), moves).map((intent): Change | Move => {
+      if (intent[0] === 'i' || intent[0] === 'm') return intent;
       const base = this.bases.get(idOf(intent)) ?? row();
       return intent[0] === 'u' ? ['u', intent[1], intent[2], intent[3], base] : ['d', intent[1], intent[2], null, base];
     });
     return [
       ...changes,
-      ...this.unapplied.map(
-        ({ operation: [op, table, key, now], base }): Change =>
-          op === 'd'
-            ? ['d', table, key, null, base]
-            : op === 'u'
-              ? ['u', table, key, now, base]
-              : ['i', table, key, now],
+      ...this.unapplied.map(({ operation: [op, table, key, now], base }): Change | Move =>
+        op === 'd'
+          ? ['d', table, key, null, base]
+          : op === 'u'
+            ? ['u', table, key, now, base]
+            : ([op === 'm' ? op : 'i', table, key, now] as Change | Move),
       ),
     ];
   }
@@ -301,8 +319,8 @@ export class CoreDraft {
  * Converts a change into one that is still to be applied. `saved`: if a row to be inserted exists, it is the same row;
  * otherwise it is another user's.
  */
-export function toUnapplied(change: Change | Upsert, saved = false): UnappliedEdit {
-  if (change[0] === 's') return { operation: change, error: NOT_TRIED, base: row() };
+export function toUnapplied(change: Change | Upsert | Move, saved = false): UnappliedEdit {
+  if (change[0] === 's' || change[0] === 'm') return { operation: change, error: NOT_TRIED, base: row() };
   const [op, table, key, now] = change;
   const operation: Operation = op === 'd' ? ['d', table, key] : [saved && op === 'i' ? 's' : op, table, key, now];
   return { operation, error: NOT_TRIED, base: op === 'i' ? row() : change[4] };
@@ -313,7 +331,8 @@ export function splitFailure({ operation, error }: Failure): Operation[] {
   const [op, table, key, now] = operation;
   // An error without a key is about the table.
   const { code, key: about } = error as CannotApply;
-  if (op === 'd' || (op === 'u' ? code === 'not_found' : code !== 'invalid' || !about)) return [operation];
+  if (op === 'd' || op === 'm' || (op === 'u' ? code === 'not_found' : code !== 'invalid' || !about))
+    return [operation];
   const updates = Object.keys(now).map((column): Operation => ['u', table, key, pick(now, [column])]);
   return op === 'u' ? updates : [[op, table, key, row()], ...updates];
 }

@@ -7,12 +7,13 @@ import type { Value } from '../api.js';
 import type { Cell, Db } from '../engine/types.js';
 import { CannotApply, toCannotApply } from './core-errors.js';
 import { guardStatement } from './guard.js';
+import { checkMoves } from './moves.js';
 import { idOf, net } from './net-changes.js';
 import { type Failure, Operations } from './operations.js';
 import { References } from './references.js';
 import { difference, readRow, areConsistent } from './core-rows.js';
 import { touch } from './touched.js';
-import type { Change, Check, EditResult, Operation, Row, TableInfo, Upsert, Writer } from './core-types.js';
+import type { Change, Check, EditResult, Move, Operation, Row, TableInfo, Upsert, Writer } from './core-types.js';
 
 export class Edits {
   readonly capture: Capture;
@@ -51,25 +52,33 @@ export class Edits {
   run(fn: (writer: Writer) => void, check?: Check): EditResult {
     this.ranSql = false;
     this.upserts = [];
+    this.operations.moves = [];
     fn(this.writer);
     const captured = this.verified(this.capture.drain());
     const changes = net(captured);
     this.references.check(changes);
-    const edited = { changes, touched: touch(new Map(), captured), upserts: this.upserts };
+    const { moves } = this.operations;
+    checkMoves(changes, moves);
+    const edited = { changes, touched: touch(new Map(), captured), upserts: this.upserts, moves };
     check?.(edited);
     return edited;
   }
 
   /** Applies operations again to changed rows. Returns the failed operations and the effects of the others. */
-  reapply(operations: readonly Operation[], missing?: 'reject' | 'skip'): { failures: Failure[]; effects: Change[] } {
+  reapply(
+    operations: readonly Operation[],
+    missing?: 'reject' | 'skip',
+  ): { failures: Failure[]; effects: Change[]; moves: Move[] } {
+    this.replay.moves = [];
     const failures = this.replay.applyAll(operations, missing);
-    return { failures, effects: this.capture.drain() };
+    return { failures, effects: this.capture.drain(), moves: this.replay.moves };
   }
 
   /** Applies several mutations in order and returns their effects, or undefined as soon as an operation fails. */
   reapplyEach(
     mutations: readonly { operations: readonly Operation[]; missing: 'reject' | 'skip' }[],
   ): Change[] | undefined {
+    this.replay.moves = [];
     for (const { operations, missing } of mutations)
       if (this.replay.applyAll(operations, missing).length > 0) return undefined;
     return this.capture.drain();

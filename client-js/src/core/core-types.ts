@@ -1,5 +1,5 @@
 /** Types of the core: tables, changes, commits and touched rows. */
-import type { Key, MutationId, Value } from '../api.js';
+import type { Key, MutationId, SkippedPath, Value } from '../api.js';
 import type { ColumnType, NameChanges } from '../contract/model.js';
 import type { Cell } from '../engine/types.js';
 
@@ -30,7 +30,16 @@ export type Change = ['i', string, Key, Row] | ['u', string, Key, Row, Row] | ['
  * exists, `u` (update) if it does not. `d` (delete) of a missing row has no effect. `s` (upsert) inserts the row or
  * updates only these columns.
  */
-export type Operation = Change | ['u', string, Key, Row] | ['d', string, Key] | Upsert;
+export type Operation = Change | ['u', string, Key, Row] | ['d', string, Key] | Upsert | Move;
+
+/** Moves a row with its lists to another parent: an update whose values begin with the key of that parent. */
+export type Move = ['m', table: string, key: Key, now: Row, old?: Row];
+
+/** What an undo has left alone. Without a `row`, the server cannot name it; without `columns`, it is the whole row. */
+export interface Unreverted {
+  reason: SkippedPath['reason'];
+  row?: [table: string, key: Key, columns: string[]];
+}
 
 /** `ifNew` applies only if the row is inserted. It is not sent, because the server takes it from the contract. */
 export type Upsert = ['s', table: string, key: Key, now: Row, ifNew?: Row];
@@ -51,6 +60,7 @@ export interface ServerCommit {
   tag?: string;
   /** The operations that missed their row, by their index in the push. */
   skipped?: number[];
+  unreverted?: Unreverted[];
   contract?: Record<string, unknown>;
   contract_hash?: string;
   steps?: string[];
@@ -72,6 +82,8 @@ export interface EditResult {
   touched: TouchedRows;
   /** The upserts that the edit has applied. `changes` has their effects. */
   upserts?: readonly Upsert[];
+  /** One for each row that the edit has moved, including those of nested lists. `changes` has their effects. */
+  moves?: readonly Move[];
 }
 
 /** The result of a rebase. */
@@ -98,6 +110,8 @@ export interface PendingOptions {
   missing?: 'reject' | 'skip' | undefined;
   /** Its place among the pending mutations. */
   order?: number;
+  /** What the operations have changed, if they name fewer rows. */
+  effects?: readonly Change[];
 }
 
 /** Validates an edit while it can still be rolled back. If it throws, the edit is undone; a draft stays open. */

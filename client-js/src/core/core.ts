@@ -10,7 +10,8 @@ import type { Db } from '../engine/types.js';
 import type { Pending } from './backlog.js';
 import { Confirmed } from './confirmed.js';
 import { type UnappliedEdit, CoreDraft } from './core-draft.js';
-import { idOf, reversed } from './net-changes.js';
+import { checkMoves } from './moves.js';
+import { idOf, net, reversed } from './net-changes.js';
 import type { Position } from './position.js';
 import { readRow } from './core-rows.js';
 import type { References } from './references.js';
@@ -94,9 +95,16 @@ export class Core {
   addPending(
     id: MutationId,
     operations: readonly Operation[],
-    { missing = 'reject', order = 0 }: PendingOptions = {},
+    { missing = 'reject', order = 0, effects }: PendingOptions = {},
   ): void {
-    this.stack.add({ id, operations, missing, order, touched: touch(new Map(), operations), failing: false });
+    this.stack.add({
+      id,
+      operations,
+      missing,
+      order,
+      touched: touch(new Map(), effects ?? operations),
+      failing: false,
+    });
   }
 
   /**
@@ -171,7 +179,11 @@ export class Core {
   editDraft(id: DraftId, fn: (writer: Writer) => void, check?: Check): EditResult {
     const draft = this.stack.draft(id);
     return this.stack.below(this.stack.indexOf(id) + 1, () => {
-      const edited = this.stack.attempt(fn, check);
+      const edited = this.stack.attempt(fn, (result) => {
+        const moves = [...draft.moves, ...(result.moves ?? [])];
+        if (moves.length > 0) checkMoves(net([...draft.net.changes(), ...result.changes]), moves);
+        check?.(result);
+      });
       draft.add(edited);
       if (draft.unapplied.length > 0) this.stack.afterEdit(draft, edited);
       return edited;
@@ -222,7 +234,7 @@ export class Core {
     return this.stack.without(
       draft,
       () => {
-        const edited = this.stack.attempt((writer) => writer.applyAll(draft.net.changes()));
+        const edited = this.stack.attempt((writer) => writer.applyAll(draft.operations()));
         into.add(edited);
         into.unapplied.push(...draft.unapplied);
         return edited;
@@ -235,7 +247,7 @@ export class Core {
   validateDraft(id: DraftId, check: Check, parent?: DraftId): void {
     const draft = this.stack.draft(id);
     const draftsBelow = parent === undefined ? 0 : this.stack.indexOf(parent) + 1;
-    this.stack.dryRun(draftsBelow, (writer) => writer.applyAll(draft.net.changes()), check);
+    this.stack.dryRun(draftsBelow, (writer) => writer.applyAll(draft.operations()), check);
   }
 
   /** Removes the draft and restores the state without it. */
@@ -255,7 +267,7 @@ export class Core {
     const draft = this.stack.draft(id);
     return this.stack.without(
       draft,
-      () => this.stack.attempt((writer) => writer.applyAll(draft.net.changes()), check),
+      () => this.stack.attempt((writer) => writer.applyAll(draft.operations()), check),
       0,
     );
   }

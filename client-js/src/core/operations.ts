@@ -1,11 +1,13 @@
 /** Applies row operations locally, with the same semantics as the server. */
 import { sameCell } from '../capture/capture.js';
-import { keyText } from '../capture/wire.js';
+import { allEqual, quoted } from '../capture/quote-sql.js';
+import { keyText, row } from '../capture/wire.js';
 import type { Db } from '../engine/types.js';
 import { CannotApply, toCannotApply } from './core-errors.js';
+import { destination, parentOf } from './moves.js';
 import type { References } from './references.js';
 import { deleteSql, existsSql, insertSql, properties, updateSql } from './write-statements.js';
-import type { Key, Operation, Row, TableInfo } from './core-types.js';
+import type { Key, Move, Operation, Row, TableInfo } from './core-types.js';
 
 export interface Failure {
   operation: Operation;
@@ -16,6 +18,9 @@ export interface Failure {
 const MAX_PASSES = 8;
 
 export class Operations {
+  /** The rows that were moved, as in `EditResult`. The caller resets it. */
+  moves: Move[] = [];
+
   /**
    * With `references`, a row of a nested list fails if its parent does not exist. Otherwise, the caller checks that.
    */
@@ -32,6 +37,7 @@ export class Operations {
       if (op === 'd') this.db.run(deleteSql(table), key);
       else if (op === 'i') this.insert(table, key, operation[3]);
       else if (op === 'u') this.update(table, key, operation[3], missing);
+      else if (op === 'm') this.move(table, operation, missing);
       else if (this.exists(table, key)) this.update(table, key, operation[3], missing);
       else this.insert(table, key, { ...operation[4], ...operation[3] });
     } catch (error) {
@@ -107,6 +113,39 @@ export class Operations {
     const found = columns.length === 0 ? this.exists(table, key) : this.write(table, key, columns, now) === 1;
     if (found || missing === 'skip') return;
     throw new CannotApply('not_found', `there is no ${table.name} ${keyText(key)}`, table.name, key);
+  }
+
+  private move(table: TableInfo, move: Move, missing: 'reject' | 'skip'): void {
+    const [, name, key, now] = move;
+    const to = destination(move);
+    const columns = [...Object.keys(parentOf(move)), ...this.columnsOf(table, to, now)];
+    if (!this.exists(table, key)) return this.update(table, key, row(), missing);
+    if (this.exists(table, to)) throw new CannotApply('exists', `${name} ${keyText(to)} already exists`, name, key);
+    this.references?.checkParents(name, to);
+    const moves: Move[] = [['m', name, key, parentOf(move)]];
+    this.db.run('SAVEPOINT move');
+    try {
+      this.write(table, key, columns, now);
+      for (const list of this.tables.values())
+        if (list.name.startsWith(`${name}.`)) for (const item of this.carry(list, key, to)) moves.push(item);
+    } catch (error) {
+      this.db.run('ROLLBACK TO move');
+      throw error;
+    } finally {
+      this.db.run('RELEASE move');
+    }
+    for (const one of moves) this.moves.push(one);
+  }
+
+  /** Lets the rows of a nested list, at any depth, follow a row that has moved. */
+  private carry({ name, key }: TableInfo, from: Key, to: Key): Move[] {
+    const columns = key.slice(0, from.length);
+    const set = columns.map((column) => `${quoted(column)}=?`).join();
+    const sql = `UPDATE main.${quoted(name)} SET ${set} WHERE ${allEqual(columns)} RETURNING ${key.map(quoted).join()}`;
+    return this.db.all(sql, [...to, ...from]).map((now) => {
+      const former = [...from, ...now.slice(from.length)];
+      return ['m', name, former, parentOf(['m', name, former, row(key.map((column, at) => [column, now[at]!]))])];
+    });
   }
 
   private write(table: TableInfo, key: Key, columns: readonly string[], now: Row): number {

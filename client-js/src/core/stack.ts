@@ -210,6 +210,7 @@ export class Stack {
 
   private reapplyDraft(draft: CoreDraft, rebased: RebaseResult): void {
     this.db.run(draft.begin);
+    if (draft.moves.length > 0) draft.restart();
     const whole = this.reapplyDrafted(draft.net.intents());
     const parts = this.reapplyDrafted(whole.failures.flatMap(splitFailure));
     const effects = [...whole.effects, ...parts.effects];
@@ -227,13 +228,13 @@ export class Stack {
       return op === 'd' && table?.key.length === key.length && readRow(this.db, table, key) === undefined;
     };
     const gone = new Set(operations.filter(isGone));
-    const { failures, effects } = this.edits.reapply(operations.filter((operation) => !gone.has(operation)));
+    const { failures, ...applied } = this.edits.reapply(operations.filter((operation) => !gone.has(operation)));
     for (const operation of gone) {
       const [, table, key] = operation;
       const error = new CannotApply('not_found', `there is no ${table} ${keyText(key)}`, table, key);
       failures.push({ operation, error });
     }
-    return { failures, effects };
+    return { failures, ...applied };
   }
 
   /**
@@ -248,8 +249,9 @@ export class Stack {
   /** Applies the unapplied edits that fit again. */
   private retry(draft: CoreDraft): void {
     if (draft.unapplied.length === 0) return;
-    const { failures, effects } = this.reapplyDrafted(draft.unapplied.map(({ operation }) => operation));
-    if (draft.retried(new Map(failures.map(({ operation, error }) => [operation, error])), effects)) this.retry(draft);
+    const { failures, effects, moves } = this.reapplyDrafted(draft.unapplied.map(({ operation }) => operation));
+    if (draft.retried(new Map(failures.map(({ operation, error }) => [operation, error])), effects, moves))
+      this.retry(draft);
   }
 
   /** Runs `action` at `index` without one of the drafts above. If it fails, the draft is restored. */
@@ -272,7 +274,7 @@ export class Stack {
     try {
       const edited = action();
       merge(rebased.touched, edited.touched);
-      return { changes: edited.changes, touched: rebased.touched };
+      return { ...edited, touched: rebased.touched };
     } catch (error) {
       merge(rebased.touched, this.unreported.touched);
       this.unreported = rebased;

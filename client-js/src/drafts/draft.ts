@@ -60,6 +60,7 @@ export interface DraftOwner {
   begin(scope: readonly string[], options: DraftOptions, parent?: LocalDraft): LocalDraft;
   restore(content: DraftContent): DraftId;
   state(draft: LocalDraft): DraftState;
+  preview(draft: LocalDraft): WireChange[];
   /** Returns a function for the paths that changed. */
   edit(draft: LocalDraft, fn: (t: Transaction) => void): () => string[];
   cancel(draft: LocalDraft): void;
@@ -97,6 +98,7 @@ export class LocalDraft implements Draft {
   typed: readonly TypedText[] = [];
   /** The draft's content when it was saved, kept until the server has answered. */
   lastState: DraftState = { scope: [], changes: [] };
+  lastPreview: WireChange[] = [];
 
   constructor(
     private readonly drafts: DraftOwner,
@@ -190,6 +192,7 @@ export class LocalDraft implements Draft {
     this.rejection = undefined;
     if (this.parent !== undefined) return this.saveIntoParent(this.parent);
     this.lastState = this.drafts.state(this);
+    this.lastPreview = this.drafts.preview(this);
     const sent = this.drafts.save(this, options);
     this.lastState.saved = sent?.id;
     this.setState(sent === undefined ? 'saved' : 'sending');

@@ -10,13 +10,13 @@ import type {
   Transaction,
   WriteOptions,
 } from '../api.js';
-import { decodeChange, encodeChange, encodeKey } from '../capture/wire.js';
+import { decodeChange, encodeChange, encodeKey, type WireChange } from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
 import { pointerOf, storeLeaf } from '../contract/trees-to-rows.js';
 import { CannotApply } from '../core/core-errors.js';
 import { toUnapplied } from '../core/core-draft.js';
 import { pick } from '../core/net-changes.js';
-import type { Change, Check, DraftId, Operation, RebaseResult, TouchedRows, Upsert } from '../core/core-types.js';
+import type { Change, Check, DraftId, Move, Operation, RebaseResult, TouchedRows, Upsert } from '../core/core-types.js';
 import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
 import { withPaths } from '../paths/error-paths.js';
@@ -68,7 +68,9 @@ export class Drafts implements DraftOwner {
   restore({ changes, contract }: DraftContent, into?: DraftId): DraftId {
     this.host.writing.mustBeWritable();
     const edits = changes
-      .map((change) => (change[0] === 's' ? (operationOf(change) as Upsert) : decodeChange(change)))
+      .map((change) =>
+        change[0] === 's' || change[0] === 'm' ? (operationOf(change) as Upsert | Move) : decodeChange(change),
+      )
       .map(this.host.loaded.present(contract))
       .map((change) => toUnapplied(change));
     let id = 0;
@@ -97,12 +99,17 @@ export class Drafts implements DraftOwner {
     return shared && this.open.find((one) => one.shared?.id === shared.id || (name !== undefined && one.name === name));
   }
 
+  /** The changes that other users are shown. A moved row is deleted and inserted in them. */
+  preview({ core: id }: LocalDraft): WireChange[] {
+    return this.encode(this.core.draft(id).contents([]));
+  }
+
+  private encode(operations: readonly Operation[]): WireChange[] {
+    return operations.map((one) => encodeChange(one, this.core.tables.get(one[1])?.types ?? new Map()));
+  }
+
   state({ core: id, scope, name, shared, typed }: LocalDraft): DraftState {
-    const { core } = this;
-    const changes = core
-      .draft(id)
-      .contents()
-      .map((change) => encodeChange(change, core.tables.get(change[1])?.types ?? new Map()));
+    const changes = this.encode(this.core.draft(id).contents());
     return {
       ...defined({ name, shared }),
       scope: [...scope],

@@ -57,7 +57,7 @@ export function shareDraft(store: Store, draft: Draft): Unsubscribe {
     if (store.status.connection === 'closed') return;
     lastSent = host.timers.elapsed();
     cancelTimer = host.timers.after(RESEND_MS, publish);
-    const { changes } = draft.open ? host.localDrafts.state(draft) : draft.lastState;
+    const changes = draft.open ? host.localDrafts.preview(draft) : draft.lastPreview;
     const next = fitting(changes, host.connection.limits.signal);
     // A single row that has outgrown a signal stays as it was last sent.
     if (next.changes.length > 0 || changes.length === 0) sent = next;

@@ -4,7 +4,7 @@
  */
 import type { Key, PathOf, Registered, Store, Tree, Transaction, Value } from '../api.js';
 import { quoted } from '../capture/quote-sql.js';
-import { keyText } from '../capture/wire.js';
+import { keyText, row as cellsOf } from '../capture/wire.js';
 import type { Leaf, Table } from '../contract/model.js';
 import { showLeaf } from '../contract/rows-to-trees.js';
 import { where } from '../contract/read-statements.js';
@@ -15,6 +15,7 @@ import { keySegment } from '../paths/key.js';
 import type { ListPlace, RowPlace } from '../paths/place.js';
 import { maxOrderLength } from '../paths/list-position.js';
 import { pluginHost } from '../store/plugin-host.js';
+import type { TransactionBody } from '../store/transaction.js';
 
 /** Where to move rows. By default, to the end of their list. */
 export interface MoveTarget<P = Registered, K extends string = string> {
@@ -25,7 +26,7 @@ export interface MoveTarget<P = Registered, K extends string = string> {
   at?: number;
   /**
    * A nested list of another row (`layer/l2/items`). The rows move there with their nested lists and keep their own
-   * keys.
+   * keys. They also keep what other users change meanwhile, and values that the role hides.
    */
   list?: PathOf<P, K>;
   /** In a tree: path of the new parent row; null moves the rows to the top level. */
@@ -70,10 +71,8 @@ export function move<P, K extends string>(
 function moveToList(t: Transaction, row: RowPlace, list: ListPlace): string {
   const own = keySegment(row.key.slice(list.parent.length));
   if (keyText(row.key.slice(0, list.parent.length)) === keyText(list.parent)) return row.path;
-  const tree = t.get(row.path) as { [property: string]: Tree } | undefined;
-  if (tree === undefined) throw notFound(`there is no ${row.path}`);
-  t.delete(row.path);
-  t.insert(list.path, tree);
+  const parent = cellsOf(list.parent.map((part, at) => [row.table.key[at]!, part]));
+  (t as TransactionBody).apply(['m', row.table.name, row.key, parent]);
   return `${list.path}/${own}`;
 }
 

@@ -1,7 +1,7 @@
 /** Creates the paths of rows and properties from tables, keys and columns. */
 import type { Key } from '../api.js';
 import type { Contract, Table } from '../contract/model.js';
-import type { Change } from '../core/core-types.js';
+import type { Operation } from '../core/core-types.js';
 import { keySegment } from './key.js';
 import { encodeName } from './place.js';
 
@@ -20,7 +20,7 @@ export function listPath(table: Table, parent: Key): string {
 }
 
 /** The paths that changes write: each updated property, and each inserted or deleted row. */
-export function changedPaths(contract: Contract, changes: readonly Change[]): string[] {
+export function changedPaths(contract: Contract, changes: readonly Operation[]): string[] {
   const paths = changes.flatMap((change) => {
     const table = contract.tables.get(change[1]);
     if (table === undefined) return [];

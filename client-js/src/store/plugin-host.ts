@@ -1,5 +1,5 @@
 /** The interface between a store and its plugins, such as undo, shared text and the inspector. */
-import type { Store, Unsubscribe } from '../api.js';
+import type { Outcome, Store, Unsubscribe } from '../api.js';
 import type { Contract, Leaf } from '../contract/model.js';
 import type { Clients, ServerCommit } from '../core/core-types.js';
 import type { Drafts } from '../drafts/drafts.js';
@@ -37,6 +37,8 @@ export interface PluginHost {
    * not write in it. Commits that a reload skips are not reported.
    */
   onCommits(callback: (commits: readonly ServerCommit[]) => void): Unsubscribe;
+  /** Calls back with the outcome of each mutation. With `device`, those of other windows and earlier pages count too. */
+  onSettled(callback: (outcome: Outcome) => void): Unsubscribe;
   /** Whether this store wrote a commit. With `device`, the user's other windows and earlier pages count too. */
   isOwn(commit: ServerCommit): boolean;
   /** Calls back once, as soon as the store has reached a version. */

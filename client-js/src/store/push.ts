@@ -1,10 +1,12 @@
 /** Encodes mutations for the server. */
-import type { Expectation, RowSelection, WriteOptions } from '../api.js';
+import type { Expectation, UndoPush, RowSelection, WriteOptions } from '../api.js';
 import { sameCell } from '../capture/capture.js';
 import { encodeChange, encodeKey, row, type Json } from '../capture/wire.js';
 import type { Operation, TableInfo, Upsert } from '../core/core-types.js';
 import { idOf, pick } from '../core/net-changes.js';
+import { defined } from '../defined.js';
 import { invalid } from '../errors.js';
+import type { LoadedProject } from './loaded.js';
 
 type Tables = ReadonlyMap<string, TableInfo>;
 
@@ -26,6 +28,17 @@ export function pushBody(
     missing,
     tag,
   };
+}
+
+/** `typing`: the updates that undo edits of shared texts, which the server cannot compute. */
+export function undoBody(
+  reverts: UndoPush['reverts'],
+  typing: readonly Operation[],
+  { contract, core }: LoadedProject,
+  tag: string | undefined,
+): UndoPush {
+  const changes = typing.map((change) => encodeChange(change, core.tables.get(change[1])!.types));
+  return { reverts, ...defined({ tag }), ...(changes.length > 0 && { contract: contract.stamp, changes }) };
 }
 
 /** Replaces the inserts that upserts have caused, so that they also apply if the row exists by then. */

@@ -11,12 +11,14 @@ import type {
   Sent,
   Tree,
   TypedText,
+  UndoPush,
   Unsubscribe,
   WriteOptions,
 } from '../api.js';
 import {
   decodeChange,
   decodeKey,
+  decodeMove,
   decodeRow,
   encodeChange,
   withoutOldValues,
@@ -31,7 +33,7 @@ import { Callbacks } from '../callbacks.js';
 import type { LoadedProject } from './loaded.js';
 import type { WritePath } from './writing.js';
 import type { Platform } from '../sync/platform.js';
-import type { StoredPush } from '../sync/outbox.js';
+import type { Outbox, StoredPush } from '../sync/outbox.js';
 import type { TypingSeries } from '../sync/unsent-typing.js';
 import { cellPath, shown } from './cells.js';
 import { typedIn, withWholeTexts } from './typing.js';
@@ -60,10 +62,10 @@ export const ROW_GONE = {
   code: 'not_found',
   message: 'the row was deleted or left your scope before this edit arrived',
 };
-/** A retry would replace a whole text, or could apply an edit twice. */
-const NEEDS_DECISION = ['text_reset', 'expired_id'];
+/** A retry would replace a whole text, could apply an edit twice, or would write what an undo has only predicted. */
+const NEEDS_DECISION = ['text_reset', 'expired_id', 'version_gone', 'not_restored'];
 
-const CHANGES = { i: 'inserted', s: 'inserted', u: 'updated', d: 'deleted' } as const;
+const CHANGES = { i: 'inserted', s: 'inserted', u: 'updated', m: 'moved', d: 'deleted' } as const;
 
 export class Rejected implements RejectedEdits {
   list: readonly RejectedEdit[] = [];
@@ -77,6 +79,11 @@ export class Rejected implements RejectedEdits {
     const { call, args = {} } = edit.mutation;
     if (edit.upload !== undefined) return this.retryUpload(this.uploads.get(edit)!);
     this.host.writing.mustBeWritable();
+    if (isRevertible(edit)) {
+      const sent = this.resendUndo(edit);
+      this.drop(id);
+      return sent;
+    }
     const operations = this.operationsOf(edit);
     if (this.deletesUnloaded(operations))
       throw new StoreError(
@@ -99,6 +106,11 @@ export class Rejected implements RejectedEdits {
     try {
       for (const edit of this.list) {
         if ((ids !== undefined && !chosen.has(edit.id)) || NEEDS_DECISION.includes(edit.reason.code)) continue;
+        if (isRevertible(edit)) {
+          sent.push(this.resendUndo(edit));
+          rests.set(edit.id, []);
+          continue;
+        }
         const operations = this.operationsOf(edit);
         if (this.deletesUnloaded(operations)) continue;
         const part = writeValidPart(this.host.loaded, operations, (apply) => this.write(edit, apply));
@@ -168,6 +180,22 @@ export class Rejected implements RejectedEdits {
     this.show([...this.list.filter((one) => one !== before), edit]);
   }
 
+  /**
+   * Removes the listed edits that the user has taken back with an undo, unless a redo is waiting. If the undo was itself
+   * rejected with `code`, all of its edits must have been so too. Returns whether it has removed any.
+   */
+  dropUndone({ id, body }: StoredPush, outbox: Outbox, code?: string): boolean {
+    if (this.list.length === 0) return false;
+    const ids = revertedIds(mutationOf(body).undo!);
+    const undone = new Set(
+      this.list.filter((edit) => ids.has(edit.id) && edit.reason.code === (code ?? edit.reason.code)),
+    );
+    if (undone.size < (code === undefined ? 1 : ids.size)) return false;
+    if (outbox.stored.some((push) => push.undo && revertedIds(mutationOf(push.body).undo!).has(idOf(id)))) return false;
+    this.show(this.list.filter((edit) => !undone.has(edit)));
+    return true;
+  }
+
   /** Lists operations of a draft that no longer apply. */
   addLost(operations: readonly Operation[], reason: Rejection, typed: readonly TypedText[]): void {
     this.add({ changes: this.encode(operations) }, reason, undefined, typed);
@@ -201,7 +229,7 @@ export class Rejected implements RejectedEdits {
       reason,
       mutation: mutation.changes ? { contract: contract.stamp, ...mutation } : mutation,
       changes: withWholeTexts(loaded, operations, typed)
-        .filter(([op, table]) => op !== 'd' || !contract.tables.get(table)?.text)
+        .filter(([op, table]) => (op !== 'd' && mutation.undo === undefined) || !contract.tables.get(table)?.text)
         .map((operation) => changeOf(contract, operation)),
       ...defined({ tag: mutation.tag, typed }),
     });
@@ -241,6 +269,11 @@ export class Rejected implements RejectedEdits {
     return writing.write({ origin: 'local', options, edit, typing: { typed } })?.sent ?? writing.noOp();
   }
 
+  /** The server decides again. The former prediction is not applied, and only keeps the undo readable. */
+  private resendUndo({ mutation, typed }: RejectedEdit): Sent {
+    return this.host.writing.send(mutation, { typed });
+  }
+
   private retryUpload(upload: RejectedUpload): Sent {
     const { id, confirmed } = this.host.writing.noOp();
     const { version } = this.host.loaded.core;
@@ -265,6 +298,18 @@ export class Rejected implements RejectedEdits {
   }
 }
 
+/** Whether it is an undo that the server can still take from its log. */
+function isRevertible({ mutation, reason }: RejectedEdit): boolean {
+  return mutation.undo !== undefined && reason.code !== 'version_gone';
+}
+
+function revertedIds({ reverts }: UndoPush): Set<string> {
+  const ids = new Set<string>();
+  for (const [client, first, last] of reverts)
+    for (let counter = first; counter <= last; counter++) ids.add(idOf([client, counter]));
+  return ids;
+}
+
 /** All windows use the same id for an edit. */
 export function idOf([client, counter]: MutationId): string {
   return `${client}/${counter}`;
@@ -282,6 +327,7 @@ export function mutationOf(push: string): Mutation {
 
 /** Old values are not sent. */
 export function operationOf([op, table, key, now = null]: WireChange): Operation {
+  if (op === 'm') return decodeMove([op, table, key, now]);
   if (op === 's') return ['s', table, decodeKey(key), decodeRow(now)];
   return decodeChange([op, table, key, now, {}]);
 }

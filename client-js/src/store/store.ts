@@ -49,6 +49,7 @@ import { Reload } from './reload.js';
 import type { OpenedProject, RowSource } from './row-source.js';
 import { Rights } from './rights.js';
 import { asStoreError } from './transaction.js';
+import { NOT_RESTORED, notRestored, unrevertedPaths } from './unreverted.js';
 import { WritePath, type AddedMutation, type WriteRequest, type WriteResult } from './writing.js';
 
 type RejectedOutcome = Extract<Outcome, { kind: 'rejected' }>;
@@ -75,6 +76,7 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
   private readonly onRejected = new Callbacks<[RejectedOutcome]>();
   private readonly onContract = new Callbacks<[string]>();
   private readonly applied = new Callbacks<[readonly ServerCommit[]]>();
+  private readonly settled = new Callbacks<[Outcome]>();
   readonly writing: WritePath;
   readonly localDrafts: Drafts;
   private readonly topics = new Map<string, Callbacks<[data: unknown, from: string, by: Sender]>>();
@@ -249,7 +251,14 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
     this.topics.clear();
     this.rejected.clear();
     this.state('closed', undefined);
-    for (const callbacks of [this.onStatus, this.onRejected, this.onContract, this.writing.onWritten, this.applied])
+    for (const callbacks of [
+      this.onStatus,
+      this.onRejected,
+      this.onContract,
+      this.writing.onWritten,
+      this.applied,
+      this.settled,
+    ])
       callbacks.clear();
     this.loaded.core.close();
   }
@@ -282,6 +291,10 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
 
   onCommits(callback: (commits: readonly ServerCommit[]) => void): Unsubscribe {
     return this.applied.add(callback);
+  }
+
+  onSettled(callback: (outcome: Outcome) => void): Unsubscribe {
+    return this.settled.add(callback);
   }
 
   isOwn(commit: ServerCommit): boolean {
@@ -374,7 +387,7 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
     this.atVersion(version, () => {
       // This window gets answers of its own to the mutations that it has made.
       if (!this.outbox.isElsewhere(id)) return;
-      this.outbox.answer({ kind: 'no_op', id, version });
+      this.answer({ kind: 'no_op', id, version });
       this.rebased(this.loaded.core.receive([], [id]), () => ({ origin: 'rebase' }));
       this.flush();
     });
@@ -409,8 +422,8 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
     const rebased = this.loaded.core.receive(this.source.filter?.(commits, own) ?? commits, [], own, to);
     this.loaded.core.position.digest = digest;
     if (commits.length > 0) this.applied.emit(commits);
-    for (const { id, v, skipped = [] } of commits.filter((commit) => isOf(commit, own)))
-      this.settle({ kind: 'committed', id: id!, version: v, skipped });
+    for (const { id, v, skipped = [], unreverted = [] } of commits.filter((commit) => isOf(commit, own)))
+      this.settle({ kind: 'committed', id: id!, version: v, skipped, unreverted });
     this.rebased(rebased, commits.length > 0 ? aboutBatch(commits, own) : () => ({ origin: 'rebase' }));
     this.runDue();
     this.onStatus.emit(this.status);
@@ -442,12 +455,21 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
     if (answer.kind === 'rejected') {
       const series = this.outbox.typing.series.get(push?.series ?? '');
       answer.rejection.errors = withPaths(this.model, answer.rejection.errors);
-      this.outbox.answer(answer);
-      if (push !== undefined && !push.undo) this.rejected.addPush(push, answer.rejection, series);
+      this.answer(answer);
+      if (push?.undo && this.rejected.dropUndone(push, this.outbox, answer.rejection.code)) return;
+      if (push !== undefined) this.rejected.addPush(push, answer.rejection, series);
       return;
     }
-    const { skipped, ...outcome } = answer;
-    if (push === undefined || skipped.length === 0) return void this.outbox.answer(outcome);
+    const { skipped, unreverted, ...outcome } = answer;
+    if (push?.undo && outcome.kind === 'no_op') this.rejected.dropUndone(push, this.outbox);
+    if (push !== undefined && unreverted.length > 0) {
+      const { undo: _undo, ...predicted } = mutationOf(push.body);
+      const changes = notRestored(this.loaded, predicted, unreverted, outcome.version);
+      this.answer({ ...outcome, unreverted: unrevertedPaths(this.loaded, unreverted, outcome.version) });
+      if (changes.length > 0) this.rejected.add({ ...predicted, changes }, NOT_RESTORED, idOf(push.id));
+      return;
+    }
+    if (push === undefined || skipped.length === 0) return this.answer(outcome);
     const mutation = mutationOf(push.body);
     const changes = skipped.map((index) => mutation.changes![index]!);
     const errors = changes
@@ -459,8 +481,12 @@ export class LiveStore implements Store, PluginHost, ConnectionListener {
         key: encodeKey(key),
         path: cellPath(this.model, table, key),
       }));
-    this.outbox.answer({ ...outcome, skipped: errors.map(({ path }) => path) });
-    if (!push.undo) this.rejected.add({ ...mutation, changes }, { ...ROW_GONE, errors }, idOf(push.id));
+    this.answer({ ...outcome, skipped: errors.map(({ path }) => path) });
+    this.rejected.add({ ...mutation, changes }, { ...ROW_GONE, errors }, idOf(push.id));
+  }
+
+  private answer(outcome: Outcome): void {
+    if (this.outbox.answer(outcome) !== undefined) this.settled.emit(outcome);
   }
 
   peersChanged(peers: Record<string, Tree>, users: Record<string, Sender>): void {

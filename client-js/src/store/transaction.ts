@@ -57,6 +57,13 @@ export class TransactionBody implements Transaction {
     this.write(path, deletePlace);
   }
 
+  /** For `move`, which is not part of every page's bundle. */
+  apply(operation: Operation): void {
+    this.mustBeOpen();
+    this.lastOrders.clear();
+    this.writer.apply(operation);
+  }
+
   sql(sql: string, params: Value[] = []): void {
     this.mustBeOpen();
     this.lastOrders.clear();

@@ -87,7 +87,8 @@ function without(operations: readonly Operation[], errors: readonly ValidationEr
     const valid = columns.filter(
       (column) => !blamed.some((pointer) => `${pointer}/`.startsWith(`${pointerOf(column)}/`)),
     );
-    if (valid.length === columns.length || (valid.length === 0 && operation[0] === 'u')) return [];
+    if (operation[0] === 'm' || valid.length === columns.length || (valid.length === 0 && operation[0] === 'u'))
+      return [];
     return [[...operation.slice(0, 3), pick(operation[3], valid), ...operation.slice(4)] as Operation];
   });
 }

@@ -1,6 +1,7 @@
 /** The write path of the client. Every edit and every saved draft passes through `WritePath.write`, one at a time. */
-import type { Outcome, Sent, WriteOptions, MutationId } from '../api.js';
-import type { Change, Check, DraftId, EditResult, Upsert, Writer } from '../core/core-types.js';
+import type { Outcome, RejectedEdit, Sent, UndoPush, WriteOptions, MutationId } from '../api.js';
+import type { Change, Check, DraftId, EditResult, Move, Operation, Writer } from '../core/core-types.js';
+import { withMoves } from '../core/moves.js';
 import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
 import { withPaths } from '../paths/error-paths.js';
@@ -18,14 +19,17 @@ import { TransactionBody, asStoreError } from './transaction.js';
 
 /** An edit to apply below all drafts and to send as one mutation. */
 export interface WriteRequest {
-  /** Undo records `local` edits as steps. If the server rejects an `undo` edit, it is not listed in `store.rejected`. */
+  /** Undo records `local` edits as steps. */
   origin: 'local' | 'undo';
   /** Read after `edit` has run, so that it can add expectations. */
   options: WriteOptions;
   /** Changes the rows. */
   edit(writer: Writer): void;
-  /** Chooses the order in which the server applies the changes. */
-  arrange?(changes: Change[]): Change[];
+  /**
+   * Is sent instead of the edit, which only predicts its result.
+   * @internal
+   */
+  undo?: UndoPush | undefined;
   /** @internal */
   typing?: Typing;
 }
@@ -47,6 +51,8 @@ export interface WriteResult {
   sent: Sent;
   /** Its net changes. */
   changes: Change[];
+  /** The rows among them that it has moved, rather than deleted and inserted. */
+  moves: readonly Move[];
 }
 
 /** What writing needs from its store. */
@@ -82,14 +88,13 @@ export class WritePath {
 
     // 1. Apply the edit in a savepoint. Validate and encode it there, so that an error still rolls it back.
     let body: string | undefined;
-    let upserts: readonly Upsert[] | undefined;
+    let operations: readonly Operation[] = [];
+    const undo = isDraft ? undefined : request.undo;
     const validateAndEncode: Check = (result) => {
-      const { changes, touched } = result;
-      upserts = result.upserts;
-      const arranged = isDraft ? changes : (request.arrange?.(changes) ?? changes);
-      this.validate({ changes: arranged, touched });
-      if (arranged.length > 0 || options.expect?.length)
-        body = textOf(pushBody(contract.stamp, withUpserts(arranged, upserts), core.tables, options, selection));
+      this.validate(result);
+      operations = withUpserts(withMoves(result.changes, result.moves), result.upserts);
+      if (operations.length > 0 || options.expect?.length || undo)
+        body = textOf({ ...pushBody(contract.stamp, operations, core.tables, options, selection), undo });
     };
     const edited = this.guarded(() =>
       isDraft
@@ -97,7 +102,7 @@ export class WritePath {
         : core.edit((writer) => request.edit(writer), validateAndEncode),
     );
     if (isDraft) request.closed();
-    const { changes } = edited;
+    const { changes, moves = [] } = edited;
     const source = { origin, ...defined({ tag: options.tag }) };
     if (body === undefined) {
       // There is nothing to send, but a draft may have been closed or applied again.
@@ -106,19 +111,19 @@ export class WritePath {
     }
 
     // 2. Keep it until the server answers: the outbox stores and resends it, and the core reapplies it after each commit.
-    const sent = this.outbox.add(body, origin === 'undo', {
+    const sent = this.outbox.add(body, undo !== undefined, {
       ...request.typing,
       draft: isDraft ? request.revision : undefined,
     });
-    core.addPending(sent.id, withUpserts(changes, upserts), { missing: options.missing, order: this.outbox.order });
+    core.addPending(sent.id, operations, { effects: changes, missing: options.missing, order: this.outbox.order });
 
     // 3. Send it.
     this.host.flush();
 
     // 4. Tell plugins and subscribers. This comes last, so that the mutations that subscribers write follow this one.
-    this.onWritten.emit({ ...source, id: sent.id, changes });
+    this.onWritten.emit({ ...source, id: sent.id, changes, moves });
     this.host.notify(edited, () => source);
-    return { sent, changes };
+    return { sent, changes, moves };
   }
 
   /** Throws StoreError if the server would reject an edit that was just applied. */
@@ -129,8 +134,13 @@ export class WritePath {
   }
 
   call(name: string, args: Record<string, unknown>): Sent {
+    return this.send({ call: name, args });
+  }
+
+  /** Sends a mutation whose changes appear only with its commit. */
+  send(mutation: RejectedEdit['mutation'], typing?: Typing): Sent {
     this.mustBeWritable();
-    const sent = this.outbox.add(textOf({ call: name, args }));
+    const sent = this.outbox.add(textOf(mutation), mutation.undo !== undefined, typing);
     this.host.flush();
     return sent;
   }
@@ -191,4 +201,6 @@ export interface AddedMutation {
   tag?: string;
   /** Its net changes. */
   changes: Change[];
+  /** The rows among them that it has moved, rather than deleted and inserted. */
+  moves: readonly Move[];
 }

@@ -2,7 +2,7 @@
  * HTTP requests: find or create the project, load its file, and send mutations that are too large for the websocket.
  */
 import type { OpenOptions, RowSelection } from '../api.js';
-import { skippedOf } from '../capture/wire.js';
+import { skippedOf, unrevertedOf } from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
 import { defined } from '../defined.js';
 import { StoreError } from '../errors.js';
@@ -109,7 +109,12 @@ export class Http {
   async mutate(project: string, push: string): Promise<Omit<Accepted, 'id'>> {
     const result = await this.request('POST', `/projects/${encodeURIComponent(project)}/mutations`, json, push);
     const kind = result.changed === false ? 'no_op' : 'committed';
-    return { kind, version: Number(result.version), skipped: skippedOf(result.skipped ?? []) };
+    return {
+      kind,
+      version: Number(result.version),
+      skipped: skippedOf(result.skipped ?? []),
+      unreverted: unrevertedOf(result.unreverted),
+    };
   }
 
   private async byName(fullName: string): Promise<string | undefined> {

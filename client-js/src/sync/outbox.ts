@@ -16,7 +16,7 @@ export interface StoredPush extends Typing {
   project: string;
   /** The encoded message without type and id. */
   body: string;
-  /** Rejected undo mutations are handled by the undo history. */
+  /** Only the member `undo` of the body is sent. The rest is what the page predicts. */
   undo: boolean;
   /** Higher than that of every unanswered mutation that the window knew. */
   order: number;
@@ -214,6 +214,7 @@ function byOrder(one: StoredPush, other: StoredPush): number {
  * `acked`: the client has received all answers up to this counter. If the server's log lacks some of them because it
  * was restored from a backup, the server continues after them, so a mutation never needs a new id.
  */
-function encodePush({ id, body }: Push, acked: number): string {
-  return `{"type":"push","id":${JSON.stringify(id)},"acked":${acked},${body.slice(1)}`;
+function encodePush({ id, body, undo }: Push, acked: number): string {
+  const message = undo ? JSON.stringify((JSON.parse(body) as { undo: object }).undo) : body;
+  return `{"type":"push","id":${JSON.stringify(id)},"acked":${acked},${message.slice(1)}`;
 }

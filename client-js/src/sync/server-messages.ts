@@ -3,8 +3,8 @@
  * store then reloads the project instead of showing rows that it cannot trust.
  */
 import type { ValidationError, MutationId, Outcome, Rejection, Sender, Status, Tree } from '../api.js';
-import { decodeCommit, isMutationId, isObject, skippedOf, WireError } from '../capture/wire.js';
-import type { ServerCommit } from '../core/core-types.js';
+import { decodeCommit, isMutationId, isObject, skippedOf, unrevertedOf, WireError } from '../capture/wire.js';
+import type { Unreverted, ServerCommit } from '../core/core-types.js';
 import { defined } from '../defined.js';
 
 type Json = Record<string, unknown>;
@@ -64,6 +64,7 @@ export interface Accepted {
   id: MutationId;
   version: number;
   skipped: number[];
+  unreverted: Unreverted[];
 }
 
 /** The server's answer to a mutation. */
@@ -150,7 +151,11 @@ const READERS: Record<string, (json: Json) => FromServer> = {
 
 function accepted(kind: Accepted['kind'], json: Json): FromServer {
   const skipped = skippedOf(json.skipped ?? []);
-  return { type: 'accepted', answer: { kind, id: mutationId(json), version: integer(json, 'version'), skipped } };
+  const unreverted = unrevertedOf(json.unreverted);
+  return {
+    type: 'accepted',
+    answer: { kind, id: mutationId(json), version: integer(json, 'version'), skipped, unreverted },
+  };
 }
 
 function commitsOf(json: Json): CommitBatch {

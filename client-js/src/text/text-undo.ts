@@ -2,15 +2,17 @@
 import * as Y from 'yjs';
 import type { Store } from '../api.js';
 import { row } from '../capture/wire.js';
-import type { Change } from '../core/core-types.js';
+import type { Change, Move } from '../core/core-types.js';
 import { newId } from '../lists/move.js';
 import { memo } from '../memo.js';
 import { rowPath } from '../paths/build-paths.js';
 import { pluginHost, type PluginHost } from '../store/plugin-host.js';
-import { textUndos } from '../undo/plan.js';
+import { textUndos, type Reversal } from '../undo/plan.js';
 import { plainOf, readContent, richOf } from './content.js';
 import { Replica } from './replica.js';
 import { cellPath } from '../store/cells.js';
+
+type Typed = Omit<Reversal, 'changes'>;
 
 /** The number of texts whose deleted letters are remembered. */
 const MAX_REPLICAS = 200;
@@ -54,15 +56,15 @@ export class TextUndo {
   }
 
   /** Adapts the changes that reverse a step. */
-  adapt(changes: readonly Change[]): Change[] {
+  adapt(changes: Reversal['changes']): Reversal {
     const { contract } = this.host.loaded;
     const texts = new Map<string, Change[]>();
     const others = changes.filter((change) => {
       const table = contract.tables.get(change[1]);
-      if (table?.text) memo(texts, rowPath(table, change[2]), (): Change[] => []).push(change);
+      if (table?.text) memo(texts, rowPath(table, change[2]), (): Change[] => []).push(change as Change);
       return !table?.text;
     });
-    const adapted = others.map((change): Change => {
+    const adapted = others.map((change): Change | Move => {
       if (change[0] !== 'd') return change;
       // An inserted row counts as unchanged if its texts are, even if their properties have not followed yet.
       const [, table, key, , written] = change;
@@ -78,10 +80,14 @@ export class TextUndo {
       }
       return ['d', table, key, null, cells];
     });
-    return [...adapted, ...[...texts].flatMap(([path, rows]) => this.reverseText(path, rows))];
+    const added: Typed = { typing: [], typed: [] };
+    return {
+      changes: [...adapted, ...[...texts].flatMap(([path, rows]) => this.reverseText(path, rows, added))],
+      ...added,
+    };
   }
 
-  private reverseText(path: string, rows: Change[]): Change[] {
+  private reverseText(path: string, rows: Change[], added: Typed): Change[] {
     // The step has deleted the text or rolled it back.
     if (rows.some(([op]) => op === 'i')) return rows.filter(([op]) => op === 'i');
     const typed = rows.filter((change) => !change[4]?.compacted);
@@ -92,7 +98,17 @@ export class TextUndo {
     const [, table, key] = typed[0]!;
     const id = newId();
     replica.addEdit(id, data);
-    return [['i', table, [...key.slice(0, -1), id], row([['data', data]])]];
+    const update: Change = ['i', table, [...key.slice(0, -1), id], row([['data', data]])];
+    const { table: owner, node } = replica.place!;
+    added.typing.push(update);
+    added.typed.push({
+      value: replica.value,
+      table: owner.name,
+      column: node.column,
+      contract: this.host.model.stamp,
+      update: id,
+    });
+    return [update];
   }
 }
 

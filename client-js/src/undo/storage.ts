@@ -1,19 +1,27 @@
 /** Encodes the newest undo steps, for the device and for other windows. */
-import { decodeChange, encodeChange } from '../capture/wire.js';
+import { decodeChange, decodeMove, encodeChange, type WireChange } from '../capture/wire.js';
 import type { Contract } from '../contract/model.js';
-import type { MutationId } from '../core/core-types.js';
+import type { MutationId, Operation } from '../core/core-types.js';
 import type { LoadedProject } from '../store/loaded.js';
-import { changesOf, translateWrite, type Step } from './steps.js';
+import { combined, type Step, type StepMutation } from './steps.js';
 
 /** In characters. Older steps are left out. */
 const MAX_LENGTH = 500_000;
 
 type Project = Pick<LoadedProject, 'core' | 'contract'>;
+type Content = Pick<StepMutation, 'changes' | 'moves'>;
 
 export interface Stacks {
   undos: Step[];
   redos: Step[];
 }
+
+export interface StoredWrite {
+  changes: WireChange[];
+  moves: WireChange[];
+}
+
+type StoredStep = Omit<Step, 'writes'> & { writes: (StoredWrite & { id?: MutationId })[] };
 
 export function encode({ undos, redos }: Stacks, project: Project): string {
   const [undoTexts, size] = encodeNewest(undos, MAX_LENGTH, project);
@@ -21,26 +29,23 @@ export function encode({ undos, redos }: Stacks, project: Project): string {
   return `{"stamp":"${project.contract.stamp}","undos":[${undoTexts.join(',')}],"redos":[${redoTexts.join(',')}]}`;
 }
 
-export function decode(text: string, contract: Contract): Stacks {
+export function decode(text: string, current: Contract): Stacks {
   const { stamp, undos, redos } = JSON.parse(text) as { stamp: string; undos: StoredStep[]; redos: StoredStep[] };
-  const read = (step: StoredStep): Step => decodeStep(step, stamp === contract.stamp ? contract : stamp);
+  const contract = stamp === current.stamp ? current : stamp;
+  const read = (step: StoredStep): Step => ({
+    ...step,
+    writes: step.writes.map((write) => ({ id: write.id, contract, ...decodeWrite(write) })),
+  });
   return { undos: undos.map(read), redos: redos.map(read) };
 }
 
-interface StoredStep {
-  tag?: string;
-  at: number;
-  selection?: string;
-  writes: { id?: MutationId; changes: unknown[] }[];
+export function encodeWrite({ changes, moves }: Content, { core }: Project): StoredWrite {
+  const encodeOne = (one: Operation): WireChange => encodeChange(one, core.tables.get(one[1])?.types ?? new Map());
+  return { changes: changes.map(encodeOne), moves: moves.map(encodeOne) };
 }
 
-function decodeStep({ tag, at, selection, writes }: StoredStep, contract: Contract | string): Step {
-  return {
-    ...(tag === undefined ? {} : { tag }),
-    at,
-    selection,
-    writes: writes.map(({ id, changes }) => ({ id, contract, changes: changes.map(decodeChange) })),
-  };
+export function decodeWrite({ changes, moves }: StoredWrite): Content {
+  return { changes: changes.map(decodeChange), moves: moves.map(decodeMove) };
 }
 
 function encodeNewest(steps: readonly Step[], maxLength: number, project: Project): [texts: string[], size: number] {
@@ -57,15 +62,9 @@ function encodeNewest(steps: readonly Step[], maxLength: number, project: Projec
 }
 
 /** The writes are combined into one when all are answered. Until then, the answers may still change them. */
-function encodeStep(step: Step, { core, contract }: Project, pending: ReadonlySet<string>): string {
+function encodeStep(step: Step, project: Project, pending: ReadonlySet<string>): string {
+  const stored = (writes: StepMutation[]): StoredWrite => encodeWrite(combined(writes, project.contract), project);
   const isPending = step.writes.some(({ id }) => pending.has(String(id)));
-  const writes = (isPending ? step.writes : [{ id: undefined, contract, changes: changesOf(step, contract) }]).map(
-    (write) => ({
-      id: write.id,
-      changes: translateWrite(write, contract).map((change) =>
-        encodeChange(change, core.tables.get(change[1])?.types ?? new Map()),
-      ),
-    }),
-  );
-  return JSON.stringify({ tag: step.tag, at: step.at, selection: step.selection, writes });
+  const writes = isPending ? step.writes.map((write) => ({ id: write.id, ...stored([write]) })) : [stored(step.writes)];
+  return JSON.stringify({ ...step, writes });
 }

@@ -1,53 +1,41 @@
 /**
- * Undo and redo for a store. `steps.ts` defines the steps and `plan.ts` decides what can still be undone; this module
- * applies it to the store.
+ * Undo and redo for a store. An undo sends the ids of a step's mutations, and the server reverts them from its log.
+ * Until it answers, the page shows a prediction (`plan.ts`).
  */
 import type { SkippedPath, Outcome, Store, UndoManager, UndoOptions, UndoResult } from '../api.js';
-import { decodeChange, encodeChange, isSameId, type WireChange } from '../capture/wire.js';
 import { idOf, net } from '../core/net-changes.js';
-import type { Change, ServerCommit, MutationId } from '../core/core-types.js';
+import type { ServerCommit, MutationId, Operation, Writer } from '../core/core-types.js';
+import { defined } from '../defined.js';
 import { StoreError } from '../errors.js';
 import { changedPaths } from '../paths/build-paths.js';
 import { Callbacks } from '../callbacks.js';
 import { pluginHost, type PluginHost } from '../store/plugin-host.js';
+import { undoBody } from '../store/push.js';
 import { Throttle } from '../store/throttle.js';
 import { on } from '../sync/platform.js';
-import {
-  effectsLast,
-  plan,
-  textUndos,
-  withStoredLists,
-  withoutInvalid,
-  type UndoPlan,
-  type SkippedChange,
-} from './plan.js';
-import { decode, encode } from './storage.js';
-import type { AddedMutation } from '../store/writing.js';
-import { changesOf, confirm, isFor, netInOrder, removeWrite, reverse, type Step, type StepMutation } from './steps.js';
+import { plan, textUndos, withoutInvalid, type UndoPlan, type SkippedChange } from './plan.js';
+import { decode, decodeWrite, encode, encodeWrite, type StoredWrite } from './storage.js';
+import type { AddedMutation, WriteResult } from '../store/writing.js';
+import { addWrite, isFor, removeWrite, reverse, type Step, type StepMutation } from './steps.js';
 
 const DEFAULT_DEPTH = 200;
 const CAPTURE_TIMEOUT = 1000;
 /** Minimum interval at which the steps are stored on the device. */
 const PERSIST_INTERVAL_MS = 500;
-/** How often an undo is repeated after conflicts with other users before it gives up. */
-const MAX_RETRIES = 5;
-
-/** The errors of an undo that needs rows outside the selection. */
-const UNSELECTED_CODES = new Set(['outside_selection', 'reference']);
 
 type StackName = 'undos' | 'redos';
+type Write = Pick<StepMutation, 'changes' | 'moves'> & { id: MutationId };
 
 /** Messages between the windows of a user, which keep their steps in sync. */
 type UndoMessage =
-  | { type: 'written'; id: MutationId; tag: string | undefined; changes: WireChange[] }
-  /** The newest step of `from` was undone or redone. `write`: missing if no part of it could be applied. */
-  | { type: 'moved'; from: StackName; to: StackName; write?: { id: MutationId; changes: WireChange[] } }
+  | { type: 'written'; id: MutationId; tag: string | undefined; write: StoredWrite }
+  /** The newest step of `from` was undone or redone. */
+  | { type: 'moved'; from: StackName; id: MutationId; write: StoredWrite; skipped: string[] }
   /** All steps. */
   | { type: 'steps'; text: string }
   | { type: 'mark' }
   | { type: 'ask' };
 const TOPIC = 'undo';
-type RejectedOutcome = Extract<Outcome, { kind: 'rejected' }>;
 
 /** Starts recording the changes made through the store. Call it once for each store. */
 export function createUndoManager(store: Store, options: UndoOptions = {}): UndoManager {
@@ -63,17 +51,12 @@ class UndoHistory implements UndoManager {
   private isCapturing = false;
   /** The newest rollback or merge. */
   private restored: ServerCommit | undefined;
-  private readonly retries = new WeakMap<Step, number>();
-  /** The steps that were put back after the server rejected their undo. */
-  private readonly kept = new WeakSet<Step>();
-  /** For an undo that was rejected because of a conflict, the result of its next attempt. */
-  private readonly repeated = new WeakMap<Step, Promise<boolean>>();
+  /** The writes that the server has not answered, by their id. */
+  private readonly unanswered = new Map<string, { step: Step; write: StepMutation }>();
   private readonly callbacks = new Callbacks<[SkippedPath[]]>();
   private readonly cleanup: (() => void)[];
   private readonly persistThrottle: Throttle;
   private isStored = true;
-  /** The loaded project when the steps were last compared with its selection. */
-  private checked: PluginHost['loaded'];
   /** `FileScope.readable` of the rows that the steps have changed. */
   private readable: string | undefined;
 
@@ -83,15 +66,13 @@ class UndoHistory implements UndoManager {
     private readonly options: UndoOptions,
   ) {
     const { channel, timers } = host;
-    this.checked = host.loaded;
     this.readable = host.loaded.scope.readable;
     if (channel?.steps) this.replace(channel.steps);
     this.persistThrottle = new Throttle(timers, PERSIST_INTERVAL_MS, () => this.persist());
     this.cleanup = [
       host.onWritten((written) => this.onLocalWrite(written)),
       host.onCommits((commits) => commits.forEach((commit) => this.onCommit(commit))),
-      store.on('rejected', (outcome) => this.onRejected(outcome)),
-      store.on('status', () => this.followSelection()),
+      host.onSettled((outcome) => this.onSettled(outcome)),
       store.on('contract', () => this.schedulePersist()),
       ...(channel
         ? [
@@ -124,11 +105,11 @@ class UndoHistory implements UndoManager {
   }
 
   undo(): UndoResult {
-    return this.move('undos', 'redos');
+    return this.move('undos');
   }
 
   redo(): UndoResult {
-    return this.move('redos', 'undos');
+    return this.move('redos');
   }
 
   stopCapturing(): void {
@@ -142,7 +123,7 @@ class UndoHistory implements UndoManager {
         const commit = this.restored?.v === version && this.seesWholeCommits ? this.restored : undefined;
         if (commit?.id !== undefined) {
           this.stopCapturing();
-          this.record({ id: commit.id, origin: 'local', tag: commit.tag ?? commit.kind, changes: net(commit.changes) });
+          this.record({ id: commit.id, changes: net(commit.changes), moves: [] }, commit.tag ?? commit.kind);
           this.stopCapturing();
           this.broadcastSteps();
         }
@@ -179,83 +160,71 @@ class UndoHistory implements UndoManager {
     this.callbacks.clear();
   }
 
-  private move(from: StackName, to: StackName): UndoResult {
+  private move(from: StackName): UndoResult {
     const step = this[from].at(-1);
-    if (step === undefined) return notDone();
-    const undone = this.revertStep(step, to);
-    if (isUnselected(undone)) return undone;
-    this[from] = this[from].filter((one) => one !== step);
-    this.isCapturing = false;
-    const { id, changes } = this[to].at(-1)?.writes[0] ?? {};
+    if (step === undefined) return { done: false, confirmed: Promise.resolve(false), paths: [], skipped: [] };
+    const { sent, skipped, ...write } = this.revert(step);
+    const reported = skipped.map(({ path }) => path);
+    this.replaceByInverse(from, step, { id: sent.id, ...write }, reported);
     this.broadcast({
       type: 'moved',
       from,
-      to,
-      ...(undone.done ? { write: { id: id!, changes: this.encode(changes!) } } : {}),
+      id: sent.id,
+      write: encodeWrite(write, this.host.loaded),
+      skipped: reported,
     });
     this.notify();
-    return undone;
+    return {
+      done: write.changes.length > 0,
+      confirmed: sent.confirmed.then(({ kind }) => kind === 'committed'),
+      paths: this.paths(write.changes),
+      skipped,
+      sent,
+      ...defined({ tag: step.tag }),
+    };
   }
 
-  /**
-   * Reverses a step with one mutation. If the contract rejects rows, they are left out and the rest is tried again.
-   * `at`: where to insert the new step.
-   */
-  private revertStep(step: Step, to: StackName, at = this[to].length): UndoResult {
-    const { contract, core } = this.host.loaded;
+  /** Sends the undo of a step and applies its prediction. Rows that the store refuses are left out of that. */
+  private revert(step: Step): WriteResult & { skipped: SkippedPath[] } {
+    const { contract, core, selection } = this.host.loaded;
     const isCurrent = step.writes.every((write) => isFor(write, contract));
     const invalid: SkippedChange[] = [];
     const reversed = reverse(step, contract).map((change) =>
-      isCurrent ? change : withoutInvalid(contract, withStoredLists(contract, core, change), invalid),
+      isCurrent ? change : withoutInvalid(contract, change, invalid),
     );
-    const changes = textUndos.get(this.store)?.adapt(reversed) ?? reversed;
+    const { changes, typing, typed } = textUndos.get(this.store)?.adapt(reversed) ?? {
+      changes: reversed,
+      typing: [],
+      typed: [],
+    };
+    const undo = undoBody(step.ids, typing, this.host.loaded, step.tag);
+    const options = { missing: 'skip' as const, ...defined({ tag: step.tag }) };
     const excluded = new Map<string, string>();
-    // Under the step's own selection, a missing row was deleted or moved away by another user.
-    const mayLackRows = this.selection !== undefined && this.selection !== step.selection;
+    // In a selection, these may only mean that rows are not loaded. The server's answer tells.
+    const isCertain = ({ reason }: SkippedChange): boolean =>
+      selection === undefined || (reason !== 'not_found' && reason !== 'rejected');
     for (;;) {
-      let planned: UndoPlan = { operations: [], expect: [], skipped: [] };
+      let planned: UndoPlan = { operations: [], skipped: [] };
+      const edit = (writer: Writer): void => {
+        planned = plan(contract, changes, core, new Set(excluded.keys()));
+        writer.applyAll(planned.operations);
+      };
       try {
-        const options = { missing: 'skip' as const, expect: planned.expect, ...tagged(step) };
-        const mutated = this.host.write({
+        const written = this.host.write({
           origin: 'undo',
           options,
-          edit: (writer) => {
-            planned = plan(contract, changes, core, new Set(excluded.keys()));
-            const isIncomplete = planned.skipped.some(({ reason }) => reason === 'not_found');
-            if (mayLackRows && isIncomplete) throw new StoreError('outside_selection', 'a row is missing');
-            options.expect = planned.expect;
-            if (planned.operations.length > 0) writer.applyAll(planned.operations);
-          },
-          arrange: (applied) => effectsLast(contract, core, applied),
-        });
-        let confirmed = Promise.resolve(false);
-        if (mutated !== undefined) {
-          const inverse = this.inverseStep(step, mutated.sent.id, mutated.changes);
-          this[to].splice(at, 0, inverse);
-          confirmed = mutated.sent.confirmed.then(({ kind }) => this.repeated.get(inverse) ?? kind === 'committed');
-        }
+          edit,
+          undo,
+          ...(typed.length > 0 && { typing: { typed } }),
+        })!;
         return {
-          done: mutated !== undefined,
-          confirmed,
-          paths: this.paths(mutated?.changes ?? []),
-          skipped: this.describeSkipped([...invalid, ...planned.skipped], excluded),
-          ...tagged(step),
-          ...(mutated === undefined ? {} : { sent: mutated.sent }),
+          ...written,
+          skipped: this.describeSkipped([...invalid, ...planned.skipped.filter(isCertain)], excluded),
         };
       } catch (error) {
-        if (mayLackRows && error instanceof StoreError && UNSELECTED_CODES.has(error.code)) {
-          const skipped = changes.map((change): SkippedChange => ({ change, reason: 'outside_selection' }));
-          return { ...notDone(), skipped: this.describeSkipped(skipped, new Map()), ...tagged(step) };
-        }
         if (!exclude(error, planned, excluded)) throw error;
       }
     }
-  }
-
-  /** As JSON; undefined if the store has no selection. */
-  private get selection(): string | undefined {
-    const { selection } = this.host.loaded;
-    return selection && JSON.stringify(selection);
   }
 
   /** In a scope, the commit of a server function or a rollback is incomplete, and a row that enters looks inserted. */
@@ -263,63 +232,40 @@ class UndoHistory implements UndoManager {
     return this.host.loaded.scope.signature === undefined;
   }
 
-  /** After `select`, notes which steps still have all their rows. If these are deleted later, they block nothing. */
-  private followSelection(): void {
-    const { loaded } = this.host;
-    if (loaded === this.checked) return;
-    this.checked = loaded;
-    const { core, contract } = loaded;
-    const { selection } = this;
-    const stale = [...this.undos, ...this.redos].filter((step) => step.selection !== selection);
-    if (stale.length === 0) return;
-    // All writes of a step have one selection.
+  private replaceByInverse(from: StackName, step: Step, write: Write, skipped: string[]): void {
+    const inverse = { ...this.newStep(step.tag), skipped };
+    this.addTo(inverse, write);
+    this[from] = this[from].filter((one) => one !== step);
+    this[from === 'undos' ? 'redos' : 'undos'].push(inverse);
     this.isCapturing = false;
-    if (this.grouping !== undefined) this.grouping.step = undefined;
-    const isHeld = ([op, table, key]: Change): boolean =>
-      op !== 'd' && core.tables.get(table)?.key.length === key.length && core.row(table, key) !== undefined;
-    const isAnswered = ({ id }: StepMutation): boolean => !core.pending.some((pending) => isSameId(id, pending));
-    for (const step of stale)
-      if (step.writes.every(isAnswered) && changesOf(step, contract).every(isHeld)) step.selection = selection;
-    this.schedulePersist();
   }
 
-  private inverseStep(original: Step, id: MutationId, changes: Change[]): Step {
-    return {
-      ...tagged(original),
-      at: this.host.timers.elapsed(),
-      writes: [{ id, changes, contract: this.host.model }],
-      selection: this.selection,
-      reverses: original,
-    };
+  private newStep(tag: string | undefined): Step {
+    return { ...defined({ tag }), at: 0, ids: [], writes: [] };
+  }
+
+  private addTo(step: Step, { id, changes, moves }: Write): void {
+    const write = { id, changes, moves, contract: this.host.model };
+    addWrite(step, write);
+    step.at = this.host.timers.elapsed();
+    this.unanswered.set(String(id), { step, write });
   }
 
   private onLocalWrite(written: AddedMutation): void {
     if (written.origin === 'undo' || written.changes.length === 0) return;
-    const { id, tag, changes } = written;
-    this.broadcast({ type: 'written', id, tag, changes: this.encode(changes) });
-    this.record(written);
+    const { id, tag } = written;
+    if (this.host.channel) this.broadcast({ type: 'written', id, tag, write: encodeWrite(written, this.host.loaded) });
+    this.record(written, tag);
   }
 
   private receive(message: UndoMessage): void {
     if (message.type === 'ask') return void (this.canUndo || this.canRedo ? this.broadcastSteps() : undefined);
-    if (message.type === 'written') {
-      const { id, tag } = message;
-      return this.record({
-        id,
-        origin: 'local',
-        changes: message.changes.map(decodeChange),
-        ...(tag === undefined ? {} : { tag }),
-      });
-    }
+    if (message.type === 'written') return this.record({ id: message.id, ...decodeWrite(message.write) }, message.tag);
     if (message.type === 'steps') this.replace(message.text);
     if (message.type === 'moved') {
-      const step = this[message.from].at(-1);
-      this[message.from] = this[message.from].slice(0, -1);
-      if (step && message.write)
-        this[message.to] = [
-          ...this[message.to],
-          this.inverseStep(step, message.write.id, message.write.changes.map(decodeChange)),
-        ];
+      const { from, id, write, skipped } = message;
+      const step = this[from].at(-1);
+      if (step) this.replaceByInverse(from, step, { id, ...decodeWrite(write) }, skipped);
     }
     this.isCapturing = false;
     this.notify();
@@ -361,42 +307,34 @@ class UndoHistory implements UndoManager {
 
   private replace(steps: string): void {
     ({ undos: this.undos, redos: this.redos } = decode(steps, this.host.model));
+    this.unanswered.clear();
+    for (const step of [...this.undos, ...this.redos])
+      for (const write of step.writes) if (write.id) this.unanswered.set(String(write.id), { step, write });
   }
 
-  private encode(changes: readonly Change[]): WireChange[] {
-    const { tables } = this.host.loaded.core;
-    return changes.map((change) => encodeChange(change, tables.get(change[1])?.types ?? new Map()));
-  }
-
-  private record({ id, tag, changes }: AddedMutation): void {
-    if (changes.length === 0) return;
-    const now = this.host.timers.elapsed();
-    const write = { id, changes, contract: this.host.model };
-    const openStep =
-      this.grouping === undefined
-        ? this.stepToExtend(tag, now)
-        : this.undos.find((step) => step === this.grouping!.step);
+  private record(write: Write, tag: string | undefined): void {
+    if (write.changes.length === 0) return;
+    let step =
+      this.grouping === undefined ? this.stepToExtend(tag) : this.undos.find((one) => one === this.grouping!.step);
     this.redos = [];
-    if (openStep !== undefined) {
-      openStep.writes.push(write);
-      openStep.at = now;
-    } else {
-      const step = { ...(tag === undefined ? {} : { tag }), at: now, writes: [write], selection: this.selection };
+    if (step === undefined) {
+      step = this.newStep(tag);
       this.undos = [...this.undos, step].slice(-(this.options.depth ?? DEFAULT_DEPTH));
       if (this.grouping !== undefined) this.grouping.step = step;
     }
+    this.addTo(step, write);
     this.isCapturing = true;
     this.notify();
   }
 
   /** The newest step, if a write with this tag belongs to it. */
-  private stepToExtend(tag: string | undefined, now: number): Step | undefined {
+  private stepToExtend(tag: string | undefined): Step | undefined {
     const last = this.undos.at(-1);
     const follows =
       this.isCapturing &&
       tag !== undefined &&
       last?.tag === tag &&
-      now - last.at <= (this.options.captureTimeout ?? CAPTURE_TIMEOUT);
+      this.host.timers.elapsed() - last.at <= (this.options.captureTimeout ?? CAPTURE_TIMEOUT);
     return follows ? last : undefined;
   }
 
@@ -408,56 +346,38 @@ class UndoHistory implements UndoManager {
   /** The changes of a server function are known only when its commit arrives. They form a normal step. */
   private onOwnCommit({ id, kind, changes, tag }: ServerCommit): void {
     if (id === undefined || (kind === 'call' && !this.seesWholeCommits)) return;
-    if (kind === 'call')
-      this.record({ id, origin: 'local', changes: netInOrder(changes), ...(tag === undefined ? {} : { tag }) });
+    if (kind === 'call') return this.record({ id, changes: net(changes), moves: [] }, tag);
+    // The commit gives a better prediction, unless it may be for another contract or selection, or hides a move.
+    const write = this.unanswered.get(String(id))?.write;
+    if (write?.moves.length === 0 && isFor(write, this.host.model) && this.host.loaded.selection === undefined)
+      write.changes = net(changes);
+  }
+
+  private onSettled(outcome: Outcome): void {
+    const { step, write } = this.unanswered.get(String(outcome.id)) ?? {};
+    this.unanswered.delete(String(outcome.id));
+    const reported = new Set(step?.skipped);
+    const refused = write && step?.skipped ? this.paths(write.changes) : [];
+    const late =
+      outcome.kind === 'rejected'
+        ? refused.map((path): SkippedPath => ({ path, reason: 'rejected' }))
+        : (outcome.unreverted ?? []).filter(({ path }) => !reported.has(path));
+    if (step && (outcome.kind === 'rejected' || (outcome.kind === 'no_op' && step.skipped)))
+      this.remove(step, outcome.id);
     else {
-      confirm([...this.undos, ...this.redos], id, changes, this.host.model, this.selection);
-      this.schedulePersist();
+      // The step stays, because the user expects the next undo to be about it.
+      if (write && outcome.kind === 'no_op') write.changes = [];
+      if (late.length === 0) return this.schedulePersist();
     }
+    this.notify(late);
   }
 
-  private onRejected({ id, rejection }: RejectedOutcome): void {
-    for (const [side, other] of [
-      ['undos', 'redos'],
-      ['redos', 'undos'],
-    ] as const) {
-      const step = this[side].find(
-        (one) => one.reverses !== undefined && one.writes.some((write) => isSameId(write.id, id)),
-      );
-      if (step === undefined) continue;
-      this.onUndoRejected(step, step.reverses!, side, other, rejection.code);
-      return this.broadcastSteps();
-    }
-    const empty = removeWrite(this.undos, id);
-    this.undos = this.undos.filter((step) => step !== empty);
+  private remove(step: Step, id: MutationId): void {
+    removeWrite(this.undos, step, id);
+    const stack = [this.undos, this.redos].find((steps) => steps.includes(step));
+    if (stack === undefined || step.writes.length > 0) return;
+    stack.splice(stack.indexOf(step), 1);
     this.broadcastSteps();
-    this.notify();
-  }
-
-  /**
-   * The server rejected an undo. After a conflict with another user's commit, undoes what is still possible; otherwise
-   * puts the step back, but only once, so that it cannot block older steps.
-   */
-  private onUndoRejected(step: Step, original: Step, side: StackName, other: StackName, code: string): void {
-    const at = this[side].indexOf(step);
-    this[side] = this[side].filter((one) => one !== step);
-    const tries = (this.retries.get(original) ?? 0) + 1;
-    this.retries.set(original, tries);
-    if (code !== 'conflict' || tries > MAX_RETRIES) {
-      if (!this.kept.has(original)) this[other] = [...this[other], original];
-      this.kept.add(original);
-      const reason = code === 'outside_selection' ? code : 'rejected';
-      return this.notify(
-        this.describeSkipped(
-          reverse(original, this.host.model).map((change): SkippedChange => ({ change, reason })),
-          new Map(),
-        ),
-      );
-    }
-    const result = this.revertStep(original, side, at);
-    if (isUnselected(result)) this[other] = [...this[other], original];
-    this.repeated.set(step, result.confirmed);
-    this.notify(result.skipped);
   }
 
   private describeSkipped(skipped: readonly SkippedChange[], excluded: ReadonlyMap<string, string>): SkippedPath[] {
@@ -469,7 +389,7 @@ class UndoHistory implements UndoManager {
     });
   }
 
-  private paths(changes: readonly Change[]): string[] {
+  private paths(changes: readonly Operation[]): string[] {
     return changedPaths(this.host.model, changes);
   }
 
@@ -477,19 +397,6 @@ class UndoHistory implements UndoManager {
     this.schedulePersist();
     this.callbacks.emit(late);
   }
-}
-
-function notDone(): UndoResult {
-  return { done: false, confirmed: Promise.resolve(false), paths: [], skipped: [] };
-}
-
-/** Whether the step must wait until its rows are selected. */
-function isUnselected({ skipped }: UndoResult): boolean {
-  return skipped.some(({ reason }) => reason === 'outside_selection');
-}
-
-function tagged({ tag }: Step): { tag?: string } {
-  return tag === undefined ? {} : { tag };
 }
 
 /** Excludes the rows that an error is about. Returns false if the error is not about rows. */

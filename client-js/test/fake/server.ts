@@ -9,6 +9,9 @@ import { Core } from '../../src/core/core.js';
 import { readRow } from '../../src/core/core-rows.js';
 import { readContractChanges } from '../../src/core/position.js';
 import type { Change, ServerCommit, Key, MutationId, Operation, Row } from '../../src/core/core-types.js';
+import { readContract } from '../../src/contract/read-contract.js';
+import { plan } from '../../src/undo/plan.js';
+import { reverse, type StepMutation } from '../../src/undo/steps.js';
 import type { Db, Engine } from '../../src/engine/types.js';
 import type { Platform } from '../../src/sync/platform.js';
 import { initialFile } from './file.js';
@@ -47,10 +50,12 @@ export class FakeServer {
   paused = false;
   core: Core;
   private db: Db;
+  private model: ReturnType<typeof readContract> | undefined;
   private readonly log: Record<string, Json>[] = [];
   /** The highest counter of each client. */
   private readonly counters = new Map<string, number>();
   private readonly outcomes = new Map<string, { version: number; code?: string; skipped?: number[] }>();
+  private readonly writes: StepMutation[] = [];
   private readonly peers = new Set<Peer>();
   private readonly heldResponses: (() => void)[] = [];
 
@@ -247,6 +252,7 @@ export class FakeServer {
   }
 
   private run(push: Message, id: MutationId): object | undefined {
+    if (push.reverts !== undefined) return this.revert(push, id);
     const before = this.version;
     const operations = ((push.changes ?? []) as Json[]).map((change) => operationOf(change as Json[]));
     const missing =
@@ -268,6 +274,45 @@ export class FakeServer {
     }
     this.record(id, { version: this.version, skipped });
     return this.version === before ? { type: 'no_op', id, version: before, skipped } : undefined;
+  }
+
+  /** Plans with the client's code, on this server's rows. The tests in `live/` and `laws/` have the real decision. */
+  private revert(push: Message, id: MutationId): object | undefined {
+    const { version, contract } = this;
+    const ids = push.reverts as [string, number, number][];
+    const writes = this.writes.filter((write) =>
+      ids.some(([client, first, last]) => write.id?.[0] === client && first <= write.id[1] && write.id[1] <= last),
+    );
+    const changes = reverse({ at: 0, ids, writes }, contract).filter(
+      ([op, table]) => op !== 'd' || !contract.tables.get(table)?.text,
+    );
+    const { operations, skipped } = plan(contract, changes, this.core, new Set());
+    const unreverted = skipped.map(({ change: [op, table, key, now], reason }) => ({
+      reason,
+      table,
+      key,
+      columns: op === 'u' ? Object.keys(now) : [],
+    }));
+    const typing = ((push.changes ?? []) as Json[][]).map(operationOf);
+    try {
+      this.applyAndCommit([...typing, ...operations], {
+        id,
+        by: 'ben',
+        unreverted,
+        ...(push.tag && { tag: push.tag as string }),
+      });
+    } catch (error) {
+      return this.reject(id, 'invalid', String(error));
+    }
+    this.record(id, { version: this.version });
+    return this.version === version ? { type: 'no_op', id, version, unreverted } : undefined;
+  }
+
+  private get contract(): ReturnType<typeof readContract> {
+    const [hash, document] = this.db.get('SELECT contract_hash, contract FROM _sharelite WHERE id=2') as string[];
+    if (this.model?.hash !== hash)
+      this.model = readContract(JSON.parse(document!), hash!, readContractChanges(this.db));
+    return this.model!;
   }
 
   private reject(id: MutationId, code: string, message = code): object {
@@ -301,7 +346,8 @@ export class FakeServer {
   }
 
   private applyAndCommit(operations: Operation[], overrides: Partial<ServerCommit>): void {
-    const { changes } = this.core.edit((writer) => writer.applyAll(operations));
+    const { changes, moves = [] } = this.core.edit((writer) => writer.applyAll(operations));
+    this.writes.push({ id: overrides.id, changes, moves, contract: this.contract });
     if (changes.length > 0) this.append(changes, overrides);
     else this.core.receive([]);
   }

@@ -50,7 +50,7 @@ it('drops the history before a named version, even if the name is a number (H14)
 });
 
 it.each(['memory', 'device'])(
-  'keeps offline edits, drafts and undo steps of an earlier contract, in %s (H16)',
+  'keeps offline edits, drafts and undo steps of an earlier contract, in %s (H16, M22)',
   async (place) => {
     const { sql, open, dropAll } = await setUp(place);
     const user = await open(place === 'device' ? new FakeDevice(timers) : undefined);
@@ -70,7 +70,11 @@ it.each(['memory', 'device'])(
     undo.undo();
     await undo.undo().confirmed;
     await draft.save()!.confirmed;
-    expect(store.rejected.list).toEqual([]);
+    expect(store.rejected.list).toMatchObject([
+      { reason: { code: 'version_gone' }, changes: [{ values: { title: 'C' } }] },
+    ]);
+    expect(store.get('item/c/title')).toBe('undone');
+    await store.rejected.retry(store.rejected.list[0]!.id).confirmed;
     expect(await sql('SELECT title FROM item ORDER BY id')).toEqual([['A'], ['draft'], ['C'], ['other']]);
   },
 );

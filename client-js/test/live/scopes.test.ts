@@ -235,27 +235,23 @@ describe('`select`', () => {
     expect([ids(store), page.downloads]).toEqual([['gutter'], 4]);
   });
 
-  it('leaves undo steps on the stack until their rows are selected again (U7)', async () => {
+  it('undoes steps whose rows are no longer selected (U7)', async () => {
     const { store, commit } = await openSite('editor', storeys('S1'));
     const undo = createUndoManager(store);
     store.transact((t) => t.delete('element/door'));
     await store.set('element/wall/status', 'built').confirmed;
-    for (const path of ['element/wall/status', 'element/door']) {
-      await store.select(storeys('S2'));
-      const { done, skipped } = undo.undo();
-      expect([done, skipped]).toEqual([false, expect.arrayContaining([{ path, reason: 'outside_selection' }])]);
-      await store.select(storeys('S1', 'S2'));
-      expect(await undo.undo().confirmed).toBe(true);
-    }
+    await store.select(storeys('S2'));
+    for (const { done, skipped, confirmed } of [undo.undo(), undo.undo()])
+      expect([done, skipped, await confirmed]).toEqual([false, [], true]);
+    await store.select(storeys('S1', 'S2'));
     expect([store.get('element/wall/status'), store.get('element/door/code')]).toEqual(['planned', 'D1']);
 
     await store.set('element/gutter/status', 'built').confirmed;
     await store.select(storeys('S2'));
     await commit(['d', 'element', ['gutter']]);
-    expect([undo.undo().skipped, undo.canUndo]).toEqual([
-      [{ path: 'element/gutter/status', reason: 'not_found' }],
-      false,
-    ]);
+    expect(await undo.undo().sent!.confirmed).toMatchObject({
+      unreverted: [{ path: 'element/gutter/status', reason: 'not_found' }],
+    });
   });
 
   it('does not turn a pending move into an insert that undo would delete (U7)', async () => {

@@ -34,11 +34,8 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect(undone).toMatchObject({ done: true, tag: 'drag', paths: [X], skipped: [] });
     expect([store.get(X), store.get('annotation/a1/count'), undo.redoTag]).toEqual([0, 3, 'drag']);
     expect(await undone.sent!.confirmed).toMatchObject({ kind: 'committed' });
-    expect(server.pushes.at(-1)).toMatchObject({
-      changes: [['u', 'annotation', ['a1'], { x: null }]],
-      missing: 'skip',
-      tag: 'drag',
-    });
+    expect(server.pushes.at(-1)).toMatchObject({ reverts: [[store.status.client, 2, 51]], tag: 'drag' });
+    expect(server.pushes.at(-1)).not.toHaveProperty('changes');
     undo.redo();
     expect([store.get(X), undo.canRedo]).toEqual([50, false]);
     undo.undo();
@@ -77,7 +74,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
 
   it('reverts later writes of a group after one of its steps was undone, cleared or rejected (U1)', async () => {
     const { server, store, undo } = await setUp();
-    server.rejectionOf = (push) => (JSON.stringify(push.changes).includes('"x":7') ? 'conflict' : undefined);
+    server.rejectionOf = (push) => (JSON.stringify(push).includes('"x":7') ? 'conflict' : undefined);
     for (const end of [() => undo.undo(), () => undo.clear(), waitForIdle]) {
       const close = undo.group();
       store.set(X, 7);
@@ -199,7 +196,7 @@ describe.each(ENGINES)('undo on $name', (engine) => {
 
   it('does not include a rejected step (U5)', async () => {
     const { server, store, undo } = await setUp();
-    server.rejectionOf = (push) => (JSON.stringify(push.changes).includes('"x":7') ? 'invalid' : undefined);
+    server.rejectionOf = (push) => (JSON.stringify(push).includes('"x":7') ? 'invalid' : undefined);
     store.set(X, 5);
     store.set(X, 7);
     store.set(X, 9);
@@ -211,39 +208,34 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     expect([store.get(X), undo.canUndo]).toEqual([0, false]);
   });
 
-  it('keeps the step if the server rejects the undo (U5)', async () => {
+  it('lists an undo that the server rejects, and lets the server decide again on a retry (U8)', async () => {
     const { server, store, undo, late } = await setUp();
-    store.set(X, 5);
-    await waitForIdle();
+    await store.set('annotation/a1', { x: 5, count: 1 }).confirmed;
     server.rejectionOf = () => 'forbidden';
-    undo.undo();
-    expect(store.get(X)).toBe(0);
-    await waitForIdle();
-    expect([store.get(X), undo.canUndo, undo.canRedo, late]).toEqual([
-      5,
-      true,
-      false,
-      [{ path: X, reason: 'rejected' }],
-    ]);
+    expect([await undo.undo().confirmed, store.get(X), undo.canUndo, undo.canRedo]).toEqual([false, 5, false, false]);
+    expect(late).toContainEqual({ path: X, reason: 'rejected' });
+    expect(store.rejected.list).toMatchObject([{ changes: [{ path: 'annotation/a1', values: { x: 0 } }] }]);
+
+    server.rejectionOf = () => undefined;
+    server.commit([['u', 'annotation', ['a1'], { count: 2 }]]);
+    await store.rejected.retry(store.rejected.list[0]!.id).confirmed;
+    expect([store.get(X), store.get('annotation/a1/count'), store.rejected.list]).toEqual([0, 2, []]);
   });
 
-  it('removes a step whose undo the server rejects twice, so that older steps can be undone (U5)', async () => {
-    const { server, store, undo } = await setUp();
-    store.set('annotation/a1/count', 2);
-    await store.set(X, 5).confirmed;
-    server.rejectionOf = (push) => (JSON.stringify(push.changes).includes('"x"') ? 'conflict' : undefined);
-    expect([await undo.undo().confirmed, await undo.undo().confirmed]).toEqual([false, false]);
-    expect(await undo.undo().confirmed).toBe(true);
-    expect([store.get(X), store.get('annotation/a1/count'), undo.canUndo]).toEqual([5, undefined, false]);
-  });
-
-  it('confirms an undo whose second attempt is accepted (U5)', async () => {
-    const { server, store, undo } = await setUp();
-    await store.set(X, 5).confirmed;
-    server.rejectionOf = () => (server.pushes.length === 2 ? 'conflict' : undefined);
-    const { sent, confirmed } = undo.undo();
-    expect([(await sent!.confirmed).kind, await confirmed, store.get(X)]).toEqual(['rejected', true, 0]);
-  });
+  it.each(['the edit', 'everything'])(
+    'lists an undone edit only after a redo, if %s is rejected (U8)',
+    async (what) => {
+      const { server, store, undo } = await setUp();
+      server.rejectionOf = (push) => (push.changes || what === 'everything' ? 'forbidden' : undefined);
+      store.transact((t) => t.delete('annotation/a1'));
+      await undo.undo().confirmed;
+      expect(store.rejected.list).toEqual([]);
+      store.set(X, 5);
+      undo.undo();
+      await undo.redo().confirmed;
+      expect(store.rejected.list).toMatchObject([{ changes: [{ values: { x: 5 } }] }]);
+    },
+  );
 
   it('omits what the contract no longer allows, and reports why (U5)', async () => {
     const { server, store, undo } = await setUp();
