@@ -39,6 +39,18 @@ export function addWrite(step: Step, write: StepMutation & { id: MutationId }): 
   step.writes.push(write);
 }
 
+/**
+ * The step that the next undo or redo reverts, and its parts. An undo that has skipped everything waits
+ * on the stack for the server's answer. The user saw no effect, so it goes together with the step below.
+ */
+export function nextStep(stack: readonly Step[]): [step: Step | undefined, parts: Step[]] {
+  const isVisible = ({ skipped, writes }: Step): boolean =>
+    !skipped?.length || writes.some(({ changes }) => changes.length > 0);
+  const steps = stack.slice(Math.max(0, stack.findLastIndex(isVisible)));
+  if (steps.length < 2) return [steps[0], steps];
+  return [{ ...steps[0]!, ids: steps.flatMap(({ ids }) => ids), writes: steps.flatMap(({ writes }) => writes) }, steps];
+}
+
 export function isFor(write: StepMutation, { stamp }: Contract): boolean {
   return (typeof write.contract === 'string' ? write.contract : write.contract.stamp) === stamp;
 }

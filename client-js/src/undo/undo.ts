@@ -16,7 +16,7 @@ import { on } from '../sync/platform.js';
 import { plan, textUndos, withoutInvalid, type UndoPlan, type SkippedChange } from './plan.js';
 import { decode, decodeWrite, encode, encodeWrite, type StoredWrite } from './storage.js';
 import type { AddedMutation, WriteResult } from '../store/writing.js';
-import { addWrite, isFor, removeWrite, reverse, type Step, type StepMutation } from './steps.js';
+import { addWrite, isFor, nextStep, removeWrite, reverse, type Step, type StepMutation } from './steps.js';
 
 const DEFAULT_DEPTH = 200;
 const CAPTURE_TIMEOUT = 1000;
@@ -97,11 +97,11 @@ class UndoHistory implements UndoManager {
   }
 
   get undoTag(): string | undefined {
-    return this.undos.at(-1)?.tag;
+    return nextStep(this.undos)[0]?.tag;
   }
 
   get redoTag(): string | undefined {
-    return this.redos.at(-1)?.tag;
+    return nextStep(this.redos)[0]?.tag;
   }
 
   undo(): UndoResult {
@@ -161,11 +161,11 @@ class UndoHistory implements UndoManager {
   }
 
   private move(from: StackName): UndoResult {
-    const step = this[from].at(-1);
+    const [step, parts] = nextStep(this[from]);
     if (step === undefined) return { done: false, confirmed: Promise.resolve(false), paths: [], skipped: [] };
     const { sent, skipped, ...write } = this.revert(step);
     const reported = skipped.map(({ path }) => path);
-    this.replaceByInverse(from, step, { id: sent.id, ...write }, reported);
+    this.replaceByInverse(from, parts, { id: sent.id, ...write }, reported);
     this.broadcast({
       type: 'moved',
       from,
@@ -232,10 +232,10 @@ class UndoHistory implements UndoManager {
     return this.host.loaded.scope.signature === undefined;
   }
 
-  private replaceByInverse(from: StackName, step: Step, write: Write, skipped: string[]): void {
-    const inverse = { ...this.newStep(step.tag), skipped };
+  private replaceByInverse(from: StackName, steps: Step[], write: Write, skipped: string[]): void {
+    const inverse = { ...this.newStep(steps[0]!.tag), skipped };
     this.addTo(inverse, write);
-    this[from] = this[from].filter((one) => one !== step);
+    this[from] = this[from].filter((one) => !steps.includes(one));
     this[from === 'undos' ? 'redos' : 'undos'].push(inverse);
     this.isCapturing = false;
   }
@@ -264,8 +264,8 @@ class UndoHistory implements UndoManager {
     if (message.type === 'steps') this.replace(message.text);
     if (message.type === 'moved') {
       const { from, id, write, skipped } = message;
-      const step = this[from].at(-1);
-      if (step) this.replaceByInverse(from, step, { id, ...decodeWrite(write) }, skipped);
+      const [step, parts] = nextStep(this[from]);
+      if (step) this.replaceByInverse(from, parts, { id, ...decodeWrite(write) }, skipped);
     }
     this.isCapturing = false;
     this.notify();
