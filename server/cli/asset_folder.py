@@ -128,7 +128,8 @@ def _read_asset(folder: Path, id: str, progress: AssetProgress) -> LocalAsset:
     source = folder / SUBFOLDER / id
     if not source.is_dir():
         raise AssetInvalid(f"{source} does not exist; give the folder that `export --assets` or `publish` wrote")
-    asset = LocalAsset(source, progress)
-    if asset.manifest.id != id:
-        raise AssetInvalid(f"the files in {source} were changed, or others such as .DS_Store added; export them again")
-    return asset
+    for skip_clutter in (False, True):  # it may be a part of the asset, or have appeared since the export
+        asset = LocalAsset(source, progress, skip_clutter=skip_clutter, unpack=False)
+        if asset.manifest.id == id:
+            return asset
+    raise AssetInvalid(f"the files in {source} were changed, or others were added; export them again")

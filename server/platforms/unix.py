@@ -22,6 +22,8 @@ assert sys.platform != "win32"
 
 #: Bytes copied per call.
 PIECE = 1 << 20
+#: Whether file names such as `a:b` and `nul` are invalid.
+HAS_RESERVED_NAMES = False
 #: Errors that mean that two files cannot share blocks. The data is then copied through memory.
 NOT_SHARED = frozenset({errno.EXDEV, errno.ENOSYS, errno.EOPNOTSUPP, errno.EINVAL, errno.EPERM})
 #: Flags of sync_file_range(2): wait for writes in progress; start writing the rest without waiting.

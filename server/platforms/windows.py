@@ -27,6 +27,8 @@ assert sys.platform == "win32"
 logger = logging.getLogger(__name__)
 #: Bytes copied per call.
 PIECE = 1 << 20
+#: Whether file names such as `a:b` and `nul` are invalid.
+HAS_RESERVED_NAMES = True
 #: Byte of a file that `try_lock` locks. Locked bytes cannot be read by other processes, so it lies behind the content.
 LOCK_OFFSET = 1 << 30
 #: An empty file beside the paths of `using` and `replacing`. Each name locks one of its bytes.

@@ -119,6 +119,17 @@ def test_a_plain_page_follows_the_photo(visit: Visit, assets: ProjectAssets) -> 
     page.wait_for_function("() => image.naturalWidth === 8")
 
 
+def test_a_pdf_shows_in_a_frame_and_cannot_be_a_page(
+    server: ServerThread, assets: ProjectAssets, open_window: Open
+) -> None:  # J22
+    url = assets.url(assets.add({"plan.PDF": b"<!doctype html><script>parent.attacked = true</script>"})) + "plan.PDF"
+    page = open_window(f"{server.url}/healthz")
+    page.set_content(f'<iframe src="{url}"></iframe>')
+    headers = assets.http.get(url).headers
+    assert (headers["content-type"], headers.get("content-disposition")) == ("application/pdf", None)
+    assert "sandbox" not in headers["content-security-policy"] and page.evaluate("window.attacked") is None
+
+
 def test_a_chosen_photo_is_shown_and_becomes_a_panorama(visit: Visit, tmp_path: Path) -> None:  # G15
     page = visit()
     page.get_by_label("Any file").set_input_files(write_files(tmp_path, PHOTO.files) / "pier.png")

@@ -153,6 +153,8 @@ def test_an_export_is_imported_with_the_same_assets(
 ) -> None:  # J29
     use(site, HOUSE, PHOTO)
     output_of("export", site.project, "-o", file, "--assets", "files")
+    assert read_folder(Path("files/assets")) == as_written(HOUSE, PHOTO)
+    Path(f"files/assets/{HOUSE.id}/.DS_Store").touch()
 
     if file in ("site.db", "site.sql"):
         copy = output_of("import", file, "--title", "Copy", "--assets", "files").strip()
@@ -160,7 +162,6 @@ def test_an_export_is_imported_with_the_same_assets(
         copy = server.project(contract=SITE)
         output_of("import", file, "--into", copy, "--assets", "files/assets")
 
-    assert read_folder(Path("files/assets")) == as_written(HOUSE, PHOTO)
     assert [ProjectAssets(server.http, copy).download(each) for each in (HOUSE, PHOTO)] == [HOUSE.files, PHOTO.files]
 
 

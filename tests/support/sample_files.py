@@ -22,8 +22,8 @@ SITE: dict[str, Any] = {
                 "required": ["id"],
                 "properties": {
                     "id": {"type": "string"},
-                    "model": {"type": "string", "format": "asset", "pattern": "\\.(glb|gltf)$"},
-                    "photo": {"type": "string", "format": "asset", "pattern": "\\.(png|jpe?g)$"},
+                    "model": {"type": "string", "format": "asset", "pattern": "(?i)\\.(glb|gltf)$"},
+                    "photo": {"type": "string", "format": "asset", "pattern": "(?i)\\.(png|jpe?g)$"},
                 },
             },
         }

@@ -25,7 +25,7 @@ import type {
   PruneOptions,
   PruneResult,
 } from './assets-api.js';
-import { filesOf } from './chosen-files.js';
+import { filesOf, unpackTiles } from './chosen-files.js';
 import { refOfLocalUrl } from './local-urls.js';
 import { hashAsset, joinFiles } from './manifest.js';
 import { PieceSender } from './piece-sender.js';
@@ -101,7 +101,7 @@ class ProjectAssets implements Assets {
     mustContinue();
     if (this.local === undefined || !(this.store as Store).canWrite())
       throw new StoreError('forbidden', 'adding files requires a store whose user may write');
-    const content = joinFiles(await filesOf(input, name));
+    const content = joinFiles(await unpackTiles(await filesOf(input, name), mustContinue));
     const { paths, size } = content;
     const tell = (phase: AddProgress['phase'], bytes: number): void => {
       try {

@@ -12,12 +12,18 @@ import { assetRef, encodePath } from './asset-ref.js';
 /** Bytes of an asset's SVG files that are kept in memory. Further ones are shown once they are uploaded. */
 const MAX_SVG_BYTES = 8 * 2 ** 20;
 const MEDIA_TYPES = new Map([
-  ...['avif', 'gif', 'jpeg', 'png', 'webp'].map((extension) => [extension, `image/${extension}`] as const),
+  ...['avif', 'bmp', 'gif', 'heic', 'jpeg', 'png', 'webp'].map(
+    (extension) => [extension, `image/${extension}`] as const,
+  ),
   ['jpg', 'image/jpeg'],
   ['json', 'application/json'],
+  ['m4a', 'audio/mp4'],
+  ['mov', 'video/quicktime'],
   ['mp3', 'audio/mpeg'],
   ['mp4', 'video/mp4'],
+  ['pdf', 'application/pdf'],
   ['txt', 'text/plain;charset=utf-8'],
+  ['wav', 'audio/wav'],
   ['webm', 'video/webm'],
 ]);
 

@@ -12,6 +12,9 @@ import { isValidPath } from './asset-ref.js';
 
 const MAX_FILES = 200_000;
 const MAX_PATH_BYTES = 1024;
+/** As in `server/transfer/assets/portable_paths.py`. */
+const MAX_NAME_BYTES = 255;
+const INVALID_ON_WINDOWS = /[<>:"|?*]|[. ]$|^(con|prn|aux|nul|conin\$|conout\$|(com|lpt)[0-9¹²³]) *(\.|$)/i;
 
 export type NamedBlob = readonly [path: string, content: Blob];
 
@@ -19,7 +22,10 @@ export type NamedBlob = readonly [path: string, content: Blob];
 export function joinFiles(files: readonly NamedBlob[]): AssetContent {
   // By UTF-16 code units, not by locale.
   const sorted = [...files].sort(([one], [other]) => (one < other ? -1 : 1));
-  checkPaths(sorted.map(([path]) => path));
+  const paths = sorted.map(([path]) => path);
+  checkPaths(paths);
+  const problem = portabilityProblem(paths);
+  if (problem) console.warn(`sharelite: ${problem}, so \`sharelite export\` and \`publish\` can refuse this asset`);
   return new AssetContent(
     sorted.map(([path, { size }]) => [path, size]),
     new Blob(sorted.map(([, blob]) => blob)),
@@ -59,4 +65,22 @@ function checkPaths(paths: readonly string[]): void {
       if (earlier.has(path.slice(0, end))) throw invalid(`the path ${path.slice(0, end)} is used twice; rename one`);
     earlier.add(path);
   }
+}
+
+/** Why these paths cannot become files on every system, if that is so. */
+function portabilityProblem(paths: readonly string[]): string | undefined {
+  const spellings = new Map<string, string>();
+  for (const path of paths) {
+    let prefix = '';
+    for (const name of path.split('/')) {
+      prefix += `/${name}`;
+      const folded = prefix.normalize().toLowerCase();
+      if (spellings.get(folded) === prefix) continue;
+      if (spellings.has(folded)) return `the path ${path} collides with another one on Windows or macOS`;
+      if (INVALID_ON_WINDOWS.test(name)) return `the path ${path} is not valid on Windows`;
+      if (new TextEncoder().encode(name).length > MAX_NAME_BYTES) return `the path ${path} has a very long name`;
+      spellings.set(folded, prefix);
+    }
+  }
+  return undefined;
 }

@@ -1,4 +1,5 @@
 /** Assets without a real server: paths, polling, the renewal of URLs, and viewers. */
+import { gzipSync } from 'node:zlib';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { createAssets, parseAssetRef, type AssetInput } from '../../src/assets/index.js';
 import { errorMessage } from '../../src/zh.js';
@@ -40,6 +41,26 @@ describe('adding', () => {
   ])('takes %s', async (_, input, paths) => {
     const { assets } = await setUp();
     expect((await assets.add(input as AssetInput)).paths).toEqual(paths);
+  });
+
+  it('leaves out clutter and unpacks gzipped tiles (J35)', async () => {
+    const { assets } = await setUp();
+    const packed = new Blob([gzipSync('a')]);
+    const clutter = { '.DS_Store': BLOB, 't/._0.pnts': BLOB, '__MACOSX/a': BLOB, 'Icon\r': BLOB, 't/Thumbs.db': BLOB };
+    const added = await assets.add({ 't/0.PNTS': packed, 'a.json.gz': packed, ...clutter });
+    expect(added.id).toBe((await assets.add({ 't/0.PNTS': BLOB, 'a.json.gz': packed })).id);
+    expect(added.size).toBe(1 + packed.size);
+    await expect(assets.add({ '0.pnts': packed.slice(0, 12) })).rejects.toThrow('0.pnts');
+  });
+
+  it('warns about names that some systems cannot store', async () => {
+    const { assets } = await setUp();
+    const warn = vi.spyOn(console, 'warn').mockReturnValue();
+    onTestFinished(() => warn.mockRestore());
+    for (const path of ['t/b', 'T/b', '10:48.png', '墙'.repeat(90)]) await assets.add({ 't/a': BLOB, [path]: BLOB });
+    expect(warn.mock.calls.flat()).toEqual(
+      ['collides', 'not valid', 'long'].map((why) => expect.stringContaining(why)),
+    );
   });
 
   it.each<AssetInput>([

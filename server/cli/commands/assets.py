@@ -79,7 +79,7 @@ def add(server: RemoteServer, project: str, sources: tuple[str, ...], path: str 
             try:
                 check_portable(added.paths)
             except AssetInvalid as problem:
-                click.echo(f"warning: {problem}, so `assets get`, `export` and `publish` will refuse it", err=True)
+                click.echo(f"warning: {problem}, so `assets get`, `export` and `publish` can refuse it", err=True)
 
 
 @assets.command("list")

@@ -140,7 +140,7 @@ def download(
     """Write the files of an asset into a folder, and return them. They get their names only when all of them match
     the id; a new folder appears at once. Nothing is replaced. Raises ShareliteError, OSError."""
     paths = [path for path, _ in files]
-    check_portable(paths)
+    check_portable(paths, on_windows=system.HAS_RESERVED_NAMES)
     is_new = not folder.exists()
     names = sorted({path.partition("/")[0] for path in paths})
     _require_absent([folder / name for name in names])

@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
+import gzip
 import hashlib
 import os
+import re
+import shutil
 import stat
+import tempfile
+import weakref
+import zlib
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
+from functools import cached_property
 from itertools import accumulate, islice
 from pathlib import Path
 from typing import Literal, NamedTuple
@@ -22,6 +29,16 @@ from ...storage.assets.asset_manifest import (
 
 #: Gets the phase, and its completed and total bytes. An exception that it raises ends the transfer.
 AssetProgress = Callable[[Literal["reading", "uploading", "downloading"], int, int], object]
+#: Names that operating systems and Git put into folders. `client-js/src/assets/chosen-files.ts` has both patterns too.
+CLUTTER = re.compile(
+    r"\.(DS_Store|Spotlight-V100|Trashes|fseventsd|git|_.*)|__MACOSX|Icon\r|Thumbs\.db|desktop\.ini|.*:Zone\.Identifier",
+    re.IGNORECASE | re.ASCII,
+)
+#: Exporters gzip these under their plain names, for web servers that are configured to send `Content-Encoding`.
+MAY_BE_GZIPPED = re.compile(r"\.(b3dm|cmpt|geojson|glb|gltf|i3dm|json|mvt|pbf|pnts|subtree|terrain)$", re.IGNORECASE)
+#: RFC 1952 section 2.3.1.
+GZIP_MAGIC = b"\x1f\x8b\x08"
+MAX_UNPACKED_BYTES = 1 << 30
 
 
 class _File(NamedTuple):
@@ -36,9 +53,12 @@ class _File(NamedTuple):
 class LocalAsset:
     """Reads the files once to compute `manifest`. Raises AssetInvalid, also if a file changes, and OSError."""
 
-    def __init__(self, source: Path, progress: AssetProgress) -> None:
+    def __init__(
+        self, source: Path, progress: AssetProgress, *, skip_clutter: bool = True, unpack: bool = True
+    ) -> None:
         self._source = source
-        self._files = sorted(islice(_find_files(source), MAX_FILES + 1), key=lambda file: path_order(file.path))
+        found = islice(_find_files(source, skip_clutter), MAX_FILES + 1)
+        self._files = sorted(map(self._unpack, found) if unpack else found, key=lambda file: path_order(file.path))
         if not self._files:
             raise AssetInvalid(f"{source} contains no files")
         check_paths([file.path for file in self._files])
@@ -59,6 +79,30 @@ class LocalAsset:
         if hashlib.sha256(content).hexdigest() != self.manifest.pieces[number]:
             raise _changed(str(self._source))
         return content
+
+    @cached_property
+    def _unpacked_folder(self) -> str:
+        folder = tempfile.mkdtemp(prefix="sharelite-")
+        weakref.finalize(self, shutil.rmtree, folder)
+        return folder
+
+    def _unpack(self, file: _File) -> _File:
+        """A temporary copy of a gzipped tile, or the file itself."""
+        if not MAY_BE_GZIPPED.search(file.path):
+            return file
+        with open(file.location, "rb") as opened:
+            if opened.read(len(GZIP_MAGIC)) != GZIP_MAGIC:
+                return file
+        descriptor, location = tempfile.mkstemp(dir=self._unpacked_folder)
+        try:
+            with open(descriptor, "wb") as copy, gzip.open(file.location) as packed:
+                while content := packed.read(PIECE_BYTES):
+                    copy.write(content)
+                    if copy.tell() > MAX_UNPACKED_BYTES:
+                        raise AssetInvalid(f"{file.location} is gzipped and has more than 1 GiB; unpack it first")
+        except (gzip.BadGzipFile, EOFError, zlib.error):
+            raise AssetInvalid(f"{file.location} is gzipped and damaged; export it again") from None
+        return _describe(file.path, Path(location))
 
     def _read(self, start: int) -> bytes:
         end = min(start + PIECE_BYTES, self._starts[-1])
@@ -102,7 +146,7 @@ class AssetHash:
         return build_manifest(files, [*self._pieces, *([self._piece.hexdigest()] if self._length else [])]).id
 
 
-def _find_files(source: Path) -> Iterator[_File]:
+def _find_files(source: Path, skip_clutter: bool) -> Iterator[_File]:
     """Links are followed only to files inside the folder. Others could upload private files, or never end."""
     if not source.is_dir():
         yield _describe(source.name, source)
@@ -111,6 +155,8 @@ def _find_files(source: Path) -> Iterator[_File]:
     folders = [root]
     while folders:
         for entry in folders.pop().iterdir():
+            if skip_clutter and CLUTTER.fullmatch(entry.name):
+                continue
             target = Path(os.path.realpath(entry))
             is_link = entry.is_symlink() or target != entry  # also a junction of Windows
             if is_link and not (target.is_relative_to(root) and target.is_file()):

@@ -1,4 +1,4 @@
-"""Which paths of an asset can become files. The rules are the same on all systems, because folders get copied."""
+"""Which paths of an asset can become files."""
 
 from __future__ import annotations
 
@@ -18,18 +18,20 @@ INVALID_ON_WINDOWS = re.compile(
 #: extension of a name, not only at the last.
 ACTIVE_CONTENT = re.compile(
     r"\.([sx]?html?|xht|mht(ml)?|svgz?|xml|xslt?|xsd|rdf|rss|atom|mml|[cm]?js|php\d?|phtml|phar|as[hmp]x|asp|jspx?|cgi"
-    r"|htaccess|git)(\.|/|$)|(^|/)web\.config$",
+    r"|htaccess|git) *([./:]|$)|(^|/)web\.config[. ]*(:|$)",
     re.IGNORECASE,
 )
 #: HFS+ ignores these in names.
 IGNORED_ON_MACOS = re.compile("[\u200c-\u200f\u202a-\u202e\u206a-\u206f\ufeff]")
 
 
-def check_portable(paths: Sequence[str]) -> None:
+def check_portable(paths: Sequence[str], on_windows: bool = True) -> None:
     """Check that sorted paths stay inside their folder, and are distinct files everywhere. Raises AssetInvalid."""
     check_paths(paths)
     for path in paths:
-        if INVALID_ON_WINDOWS.search(IGNORED_ON_MACOS.sub("", path)):
+        if {"", ".", ".."}.intersection(IGNORED_ON_MACOS.sub("", path).split("/")):
+            raise AssetInvalid(f"the path {path!r} is not valid on macOS")
+        if on_windows and INVALID_ON_WINDOWS.search(path):
             raise AssetInvalid(f"the path {path!r} is not valid on Windows")
         if any(len(name.encode()) > MAX_NAME_BYTES for name in path.split("/")):
             raise AssetInvalid(f"the path {path!r} has a name of more than {MAX_NAME_BYTES} bytes")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gzip
 import os
 from collections.abc import Mapping
 from pathlib import Path
@@ -9,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from sharelite.common.errors import Unavailable
+from sharelite.platforms import system
 from sharelite.storage.assets.asset_manifest import AssetInvalid
 from sharelite.transfer.assets.asset_transfer import TryAgain, download, no_progress, retry
 from sharelite.transfer.assets.local_asset import LocalAsset
@@ -89,8 +91,7 @@ def test_a_change_that_keeps_size_and_time_is_noticed(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "paths",
     [
-        *[[path] for path in ("../a", "/a", "a/../../b", "..\\a", "C:a", "a:stream", "a.", "a /b", "a?", "é" * 128)],
-        *[[path] for path in ("NUL", "a/con.txt", "aux .tar.gz/a", "COM¹", "lpt9.png", "CONOUT$", ".\u200c./a")],
+        *[[path] for path in ("../a", "/a", "a/../../b", "..\\a", ".\u200c./a", "é" * 128)],
         ["a", "A"],
         ["\u00e9", "e\u0301"],
         ["Tiles/a", "other", "tiles/b"],
@@ -105,12 +106,52 @@ def test_paths_that_escape_or_are_not_portable_are_never_written(tmp_path: Path,
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.parametrize(
+    "path",
+    ["C:a", "10:48:15Z.png", "a.", "a /b", "a?", "NUL", "a/con.txt", "aux .tar.gz/a", "COM¹", "lpt9.png", "CONOUT$"],
+)
+def test_names_that_windows_rejects_are_written_on_other_systems(tmp_path: Path, path: str) -> None:  # J29
+    origin = Origin(AssetFiles({path: b"1"}))
+    with pytest.raises(AssetInvalid, match="not valid on Windows"):
+        check_portable([path])
+    if system.HAS_RESERVED_NAMES:
+        with pytest.raises(AssetInvalid, match="not valid on Windows"):
+            origin.download(tmp_path)
+    else:
+        origin.download(tmp_path)
+        assert read_folder(tmp_path) == {path: b"1"}
+
+
+def test_clutter_is_left_out_and_gzipped_tiles_are_unpacked(tmp_path: Path) -> None:  # J35
+    packed = gzip.compress(b"pnts")
+    clutter = dict.fromkeys([".DS_Store", "t/._0.pnts", "__MACOSX/a", "t/Thumbs.db", ".git/config"], b"x")
+    kept = {"a.json.gz": packed, "tileset.json": b"{}", ".zarray": b""}
+
+    asset = LocalAsset(write_folder(tmp_path, {"t/0.PNTS": packed, **kept, **clutter}), no_progress)
+
+    expected = AssetFiles({"t/0.PNTS": b"pnts", **kept})
+    assert (asset.manifest.id, [asset.piece(0)]) == (expected.id, expected.pieces)
+    with pytest.raises(AssetInvalid, match="1.pnts is gzipped and damaged"):
+        LocalAsset(write_folder(tmp_path, {"1.pnts": packed[:-4]}), no_progress)
+
+
 def test_ordinary_paths_are_portable() -> None:
     check_portable([".hidden", "a b/#1 %.png", "a b/A.png", "a/A.png", "com10", "console.log", "点云/r0.bin"])
 
 
 def test_pages_and_server_scripts_are_active_content() -> None:
-    for path in ("a.HTML", "a/b.svg", "a.php.png", ".htaccess", ".git/config", "a/Web.config", "a.xml", "a.js"):
+    for path in (
+        "a.HTML",
+        "a/b.svg",
+        "a.php.png",
+        ".htaccess",
+        ".git/config",
+        "a/Web.config",
+        "a.xml",
+        "a.html ",
+        "a.html::$DATA",
+        "a.js",
+    ):
         assert find_active_content(["a.png", path]) == path
     assert find_active_content(["tileset.json", "a.gltf", "octree.bin", "html/a.png", "a.copc.laz"]) is None
 

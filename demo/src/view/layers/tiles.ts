@@ -21,7 +21,7 @@ export const openTiles: Opener = async (stage, files, report) => {
   const tiles = new TilesRenderer(files.url);
   const style = new PointStyle(stage);
   let layer: Layer | undefined;
-  tiles.manager.setURLModifier(files.resolve).addHandler(/\.(gltf|glb)$/, gltfLoader(tiles.manager));
+  tiles.manager.setURLModifier(files.resolve).addHandler(/\.(gltf|glb)$/i, gltfLoader(tiles.manager));
   tiles.registerPlugin({
     fetchData: (url: string, options: RequestInit) => files.fetch(url, options),
     processTileModel: (scene: Object3D) => prepareMeshes(stage, scene),

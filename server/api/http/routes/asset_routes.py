@@ -27,6 +27,7 @@ from ..request_body import BinaryBody, Version
 
 ASSET = PROJECT + "/assets/{asset}"
 BINARY = "application/octet-stream"
+PDF = "application/pdf"
 MAX_IDS = 100
 #: A manifest counts as one more request for each of these, because checking it takes time.
 BYTES_PER_REQUEST = 8 * KIB
@@ -35,24 +36,33 @@ SEND_BYTES = 512 * KIB
 #: All other files are attachments. No type here runs as a script or a style sheet.
 MEDIA_TYPES = {
     ".avif": "image/avif",
+    ".bmp": "image/bmp",
     ".geojson": "application/geo+json",
     ".gif": "image/gif",
     ".glb": "model/gltf-binary",
     ".gltf": "model/gltf+json",
+    ".heic": "image/heic",
     ".jpeg": "image/jpeg",
     ".jpg": "image/jpeg",
     ".json": "application/json",
     ".ktx2": "image/ktx2",
+    ".m4a": "audio/mp4",
+    ".mov": "video/quicktime",
     ".mp3": "audio/mpeg",
     ".mp4": "video/mp4",
+    ".pdf": PDF,
     ".png": "image/png",
     ".svg": "image/svg+xml",
     ".txt": "text/plain; charset=utf-8",
+    ".wav": "audio/wav",
     ".webm": "video/webm",
     ".webp": "image/webp",
 }
 #: An SVG that is opened as a page gets an origin of its own, and can neither run scripts nor load anything.
 SANDBOX = (b"content-security-policy", b"sandbox; default-src 'none'")
+#: Some browsers do not start their PDF viewer in a sandbox. The viewer isolates the file itself, and `nosniff` keeps
+#: any other content from being read as a page.
+PDF_POLICY = (b"content-security-policy", b"default-src 'none'; object-src 'self'; style-src 'unsafe-inline'")
 routes = RouteList()
 
 
@@ -163,15 +173,15 @@ async def get_asset_file(call: ProjectCall) -> Annotated[Response, BINARY]:
     assert isinstance(call.project, SignedAccess)
     expires = call.project.expires
     max_age = MAX_AGE if expires is None else max(0, int(expires - time.time()))
+    media_type = MEDIA_TYPES.get(splitext(path)[1].lower(), BINARY)
     headers = [
         (b"etag", f'"{tag}"'.encode()),
         (b"accept-ranges", b"bytes"),
         (b"cache-control", f"public, max-age={max_age}, immutable, no-transform".encode()),
         (b"cross-origin-resource-policy", b"cross-origin"),
-        SANDBOX,
+        PDF_POLICY if media_type == PDF else SANDBOX,
     ]
     if answer.status != 304:
-        media_type = MEDIA_TYPES.get(splitext(path)[1].lower(), BINARY)
         headers += [(b"content-type", media_type.encode()), (b"content-length", b"%d" % (answer.end - answer.start))]
         headers.append(IDENTITY_ENCODING)
         if media_type == BINARY:
