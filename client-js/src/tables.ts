@@ -10,7 +10,7 @@ export { renamed, tableOf, tableSince } from './contract/renames.js';
 export { columnSegments, listPath, rowPath } from './paths/build-paths.js';
 export { valueAt } from './paths/list-position.js';
 export { showLeaf } from './contract/rows-to-trees.js';
-export { numberOf } from './bindings/entry.js';
+export { caselessGlob, numberOf } from './bindings/typed-text.js';
 
 export { quoted } from './capture/quote-sql.js';
 export { decodeValue, encodeValue, keyText } from './capture/wire.js';

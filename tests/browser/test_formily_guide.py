@@ -242,3 +242,16 @@ def test_two_users_see_each_other_and_keep_their_drafts_through_an_upgrade(forms
 
     forms.mutate(["d", "part", ["p"]])
     expect(ada.locator("form")).to_have_count(0)
+
+
+def test_inputs_read_a_decimal_comma_and_keep_line_breaks(forms: Forms) -> None:  # G29
+    forms.create(parts(width=NUMBER), ("part", "a", {"width": 1, "serial": "one\ntwo"}))
+    page = forms.open("part/a", language="de")
+    width = field(page, "width").locator("input")
+    for text, expected in (("2,5", 2.5), ("1.234,5", 2.5), ("3 x 4", 2.5), ("-7.25", -7.25)):
+        width.select_text()
+        page.keyboard.type(text)
+        field(page, "serial").get_by_role("textbox").press("Control+End")
+        page.keyboard.type("!")
+        assert save(page, "part/a/width") == expected
+    assert page.evaluate(CONFIRMED, "part/a/serial") == "one\ntwo!!!!"

@@ -7,6 +7,7 @@ import { StoreError } from '../errors.js';
 import { leafAt } from '../store/plugin-host.js';
 import { sameTree } from './same.js';
 import { pathSource, source, type ObservableValue } from './source.js';
+import { numberOf } from './typed-text.js';
 
 export interface FieldInput {
   /** The text as typed if it differs from the stored form, otherwise the stored value. */
@@ -101,19 +102,4 @@ export function entryAt(store: Store, path: string, write: WriteValue): Entry {
 export function holdsNumbers(store: Store, path: string): boolean {
   const kinds = leafAt(store, path)?.kinds;
   return kinds !== undefined && !kinds.has('string') && (kinds.has('number') || kinds.has('integer'));
-}
-
-const NUMBER = /^[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?$/i;
-
-/** Converts text to a number: empty text to null; text that is not a number (yet) stays text. */
-export function numberOf(typed: Tree | undefined): Tree | undefined {
-  if (typeof typed !== 'string') return typed;
-  // Input methods for Chinese and Japanese may produce full-width digits, and their own full stop.
-  const text = typed.normalize('NFKC').replace('。', '.').trim();
-  if (text === '') return null;
-  if (!NUMBER.test(text)) return typed;
-  const number = Number(text);
-  return Number.isInteger(number) && !Number.isSafeInteger(number) && /^[+-]?\d+$/.test(text)
-    ? BigInt(text.replace('+', ''))
-    : number;
 }

@@ -1,6 +1,6 @@
 /** Converts values between a form and the store. */
 import type { Tree } from '../api.js';
-import { numberOf } from '../bindings/entry.js';
+import { numberOf } from '../bindings/typed-text.js';
 import { isPlain } from '../contract/canonical.js';
 import { invalid } from '../errors.js';
 import type { FieldNode } from '../forms/fields.js';

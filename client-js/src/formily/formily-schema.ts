@@ -6,7 +6,8 @@ import { defined } from '../defined.js';
 import type { FieldNode } from '../forms/fields.js';
 import { inputOf, stepOf, unitOf } from '../forms/input-kind.js';
 import { generatedKey } from './form-values.js';
-import { pageLanguage, textsOf } from './language.js';
+import { pageLanguage } from '../bindings/typed-text.js';
+import { textsOf } from './language.js';
 import { rowFields } from './places.js';
 
 /** A schema for `@formily/json-schema`. */

@@ -1,4 +1,5 @@
 /** Forms speak the language of their page. */
+import { pageLanguage } from '../bindings/typed-text.js';
 import { errorMessage, type ErrorLike } from '../zh.js';
 
 const en = {
@@ -36,11 +37,6 @@ const zh: typeof en = {
   error: ({ message, code = 'invalid' }) => errorMessage({ message, code }),
   at: (title, message) => `${title}：${message}`,
 };
-
-/** The value of `<html lang>`; empty without a page. */
-export function pageLanguage(): string {
-  return globalThis.document?.documentElement.lang ?? '';
-}
 
 export function textsOf(language = pageLanguage()): typeof en {
   return language.startsWith('zh') ? zh : en;

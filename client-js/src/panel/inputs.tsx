@@ -12,7 +12,7 @@ import {
   type ReactNode,
 } from 'react';
 import type { Tree } from '../api.js';
-import { numberOf } from '../bindings/entry.js';
+import { numberOf, withAlphaOf, withLineBreaksOf } from '../bindings/typed-text.js';
 import { sameTree } from '../bindings/same.js';
 import { fromBase64 } from '../capture/base64.js';
 import { Icon } from './icon.js';
@@ -96,7 +96,7 @@ function TextInput(input: InputProps): ReactElement {
   const { texts } = usePanel();
   const { property, state } = input;
   const text = String(state.value ?? '');
-  const { props } = useTyping(input, text, (typed) => () => scalarOf(typed, property));
+  const { props } = useTyping(input, text, (typed) => (old) => scalarOf(withLineBreaksOf(old, typed), property));
   // An <input> would remove the line breaks from the value.
   const [hadLines, setHadLines] = useState(false);
   if (!hadLines && text.includes('\n')) setHadLines(true);
@@ -208,7 +208,7 @@ function Select({ rows, property, state, attributes }: InputProps): ReactElement
   );
 }
 
-const HEX_COLOR = /^#[0-9a-f]{6}$/i;
+const HEX_COLOR = /^#[0-9a-f]{6}([0-9a-f]{2})?$/i;
 
 function ColorInput(input: InputProps): ReactElement {
   const { texts } = usePanel();
@@ -232,10 +232,10 @@ function ColorInput(input: InputProps): ReactElement {
         ref={ref}
         type="color"
         aria-label={texts.pickColor(attributes['aria-label'])}
-        value={HEX_COLOR.test(text) ? text : '#808080'}
+        value={HEX_COLOR.test(text) ? text.slice(0, 7) : '#808080'}
         disabled={state.readOnly}
         data-empty={!HEX_COLOR.test(text) || undefined}
-        onChange={({ target: { value } }) => gesture.set(() => value)}
+        onChange={({ target: { value } }) => gesture.set((old) => withAlphaOf(old, value))}
         onBlur={gesture.end}
       />
       <input {...props} type="text" spellCheck={false} placeholder={state.mixed ? texts.mixed : texts.none} />

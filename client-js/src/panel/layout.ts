@@ -1,5 +1,6 @@
 /** Decides from the contract which properties the panel shows, in which order and with which input. */
 import type { Tree } from '../api.js';
+import { foldText } from '../bindings/typed-text.js';
 import { isObject } from '../capture/wire.js';
 import { leafOf, sqlOf } from '../contract/contract-schema.js';
 import type { Branch, Leaf, Node, Table } from '../contract/model.js';
@@ -149,9 +150,9 @@ export function canReset(property: Property): boolean {
 
 /** The parts that have all words of the search in their title, their name or those of their groups. */
 export function search(parts: readonly LayoutPart[], text: string): LayoutPart[] {
-  const words = text.normalize('NFKC').toLowerCase().split(/\s+/).filter(Boolean);
+  const words = foldText(text).split(/\s+/).filter(Boolean);
   const find = (part: LayoutPart, above: string): LayoutPart[] => {
-    const own = `${above} ${part.node.title} ${part.names.join('.')}`.normalize('NFKC').toLowerCase();
+    const own = foldText(`${above} ${part.node.title} ${part.names.join('.')}`);
     if (words.every((word) => own.includes(word))) return [part];
     if (part.kind === 'property' || part.kind === 'list') return [];
     const inner = part.parts.flatMap((one) => find(one, own));

@@ -3,7 +3,7 @@
 
 import { useCallback, useEffect, useRef, type CSSProperties, type KeyboardEvent, type ReactElement } from 'react';
 import type { Tree } from '../api.js';
-import { numberOf } from '../bindings/entry.js';
+import { numberOf } from '../bindings/typed-text.js';
 import type { FieldNode } from '../forms/fields.js';
 import { stepOf, unitOf } from '../forms/input-kind.js';
 import { canReset, defaultOf } from './layout.js';
@@ -20,12 +20,12 @@ interface NumberProps extends InputProps {
 }
 
 export function NumberInput({ axis, wrap, ...input }: NumberProps): ReactElement {
-  const { texts } = usePanel();
+  const { texts, language } = usePanel();
   const { property, state } = input;
   const { node } = property;
   const { minimum = -Infinity, maximum = Infinity } = node;
   const { props, type, end } = useTyping(input, formatNumber(state.value, node), (text) => {
-    const number = parseNumber(text, node, texts);
+    const number = checkNumber(numberOf(text, language) ?? null, node, texts);
     if (number === null && (wrap || !(canReset(property) || property.isKey))) throw new InputError(texts.required);
     return wrap ? wrap(number) : () => number;
   });
@@ -37,7 +37,9 @@ export function NumberInput({ axis, wrap, ...input }: NumberProps): ReactElement
     event.preventDefault();
     // Stepping from 0 would replace the values of all rows.
     if (state.mixed && props.value === '') return;
-    const next = sum(numberOf(props.value), direction * keyStep(node) * (event.shiftKey ? 10 : 1));
+    // The box may show fewer digits than the value has.
+    const current = props.value === formatNumber(state.value, node) ? state.value : numberOf(props.value, language);
+    const next = sum(current, direction * keyStep(node) * (event.shiftKey ? 10 : 1));
     const isInRange = next >= minimum && next <= maximum;
     type(String(isInRange ? next : Math.min(maximum, Math.max(minimum, Number(next)))));
   }
@@ -85,8 +87,7 @@ function formatNumber(value: Tree | undefined, node: FieldNode): string {
   return String(Number(value.toFixed(Math.min(20, Math.max(0, Math.ceil(-Math.log10(step))) + 2))));
 }
 
-function parseNumber(text: string, { kind, minimum, maximum }: FieldNode, texts: PanelTexts): Tree {
-  const number = numberOf(text) ?? null;
+function checkNumber(number: Tree, { kind, minimum, maximum }: FieldNode, texts: PanelTexts): Tree {
   if (number === null) return null;
   if (typeof number !== 'bigint' && !(typeof number === 'number' && Number.isFinite(number)))
     throw new InputError(texts.notANumber);

@@ -4,6 +4,7 @@
 import { useEffect, useMemo, useRef, useState, type KeyboardEvent, type ReactElement } from 'react';
 import type { Value } from '../api.js';
 import { sameTree } from '../bindings/same.js';
+import { caselessGlob, labelOrder } from '../bindings/typed-text.js';
 import { quoted } from '../capture/quote-sql.js';
 import { fieldsAt, labelProperties } from '../forms/fields.js';
 import { Icon } from './icon.js';
@@ -13,6 +14,8 @@ import { isKeyValue, setValue } from './rows.js';
 import { isComposing, type InputProps } from './use-gesture.js';
 
 const MAX_OPTIONS = 50;
+/** SQLite cannot sort by language, so the page sorts this many matches. */
+const MAX_SORTED = 500;
 
 interface Option {
   value: Value;
@@ -152,16 +155,19 @@ async function findOptions(
   const labels = labelProperties(fieldsAt(document, table.name, language)).filter((name) => table.types.has(name));
   const label = `coalesce(${[...labels.map((name) => `nullif(${quoted(name)}, '')`), quoted(column), "''"].join(', ')})`;
   // Random keys contain any letter, so they must match as a whole unless they are the label.
-  const contains = [label, ...labels.map(quoted)].map((text) => `instr(lower(${text}), lower(?1))`);
+  const contains = [label, ...labels.map(quoted)].map((text) => `${text} GLOB '*' || ?2 || '*'`);
   const condition = [`${quoted(column)} = ?1`, ...(by === 'text' ? contains : [])].join(' OR ');
-  const order = [
-    `lower(${label}) = lower(?1) DESC`,
-    table.order === undefined ? `${label} COLLATE NOCASE` : quoted(table.order),
-  ];
+  const order = table.order === undefined ? `${label} COLLATE NOCASE` : quoted(table.order);
   const found = await session.query(
-    `SELECT ${quoted(column)} AS value, ${label} AS label FROM ${quoted(table.name)}
-      WHERE ${quoted(column)} NOT NULL AND (${condition}) ORDER BY ${order.join(', ')} LIMIT ${MAX_OPTIONS + 1}`,
-    [wanted],
+    `SELECT ${quoted(column)} AS value, ${label} AS label, ${label} GLOB ?2 AS is_exact FROM ${quoted(table.name)}
+      WHERE ${quoted(column)} NOT NULL AND (${condition}) ORDER BY 3 DESC, ${order} LIMIT ${MAX_SORTED}`,
+    [wanted, by === 'text' ? caselessGlob(String(wanted)) : ''],
   );
-  return found.map(([value, text]) => ({ value: value!, label: String(text) }));
+  const compare = labelOrder(language);
+  if (table.order === undefined)
+    found.sort(
+      ([, one, isExact], [, other, isOtherExact]) =>
+        Number(isOtherExact) - Number(isExact) || compare(String(one), String(other)),
+    );
+  return found.slice(0, MAX_OPTIONS + 1).map(([value, text]) => ({ value: value!, label: String(text) }));
 }

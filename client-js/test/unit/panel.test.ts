@@ -611,3 +611,52 @@ it('reads bytes from a file (G18)', async () => {
   await settle(() => picker!.dispatchEvent(new Event('change', { bubbles: true })));
   expect([store.get('sign/a/logo'), input('Logo').textContent]).toEqual(['AQID', expect.stringContaining('3 bytes')]);
 });
+
+it.each([
+  ['de', '2,5', 2.5],
+  ['de', '1,234', 1.234],
+  ['de_AT', '1,234', 1.234],
+  ['de', '7.5', 7.5],
+  ['de', '1.234,5', 1],
+  ['en', '2,5', 2.5],
+  ['en', '0,125', 0.125],
+  ['en', '1,234', 1],
+  ['en', '2²', 1],
+  ['sv', '−0,5', -0.5],
+  ['ar', '٢٫٥', 2.5],
+])('in %s, reads the number %s as it was meant or keeps the value', async (language, text, expected) => {
+  await open({ language });
+  await enter('Position X', text);
+  expect(store.get('sign/a/position/x')).toBe(expected);
+});
+
+it('searches and sorts references beyond ASCII (G24)', async () => {
+  const names = ['[a*]', 'Étage 2', 'étage 10', 'Überdachung', 'Zaun', 'Στέγες', 'Стена'];
+  await connect();
+  server.commit(names.map((name, at): Operation => ['i', 'layer', [`l${at}`], { name }]));
+  await mount();
+  await key(input('Layer'), 'ArrowDown');
+  expect(textsOf('[role=option]').slice(1)).toEqual(names);
+  const found = {
+    über: 'Überdachung',
+    стена: 'Стена',
+    'etage 2': 'Étage 2',
+    ΣΤΕΓΕΣ: 'Στέγες',
+    '*': '[a*]',
+    '[A': '[a*]',
+  };
+  for (const [text, name] of Object.entries(found)) {
+    await type(all('[role=combobox]')[0]!, text);
+    expect(textsOf('[role=option]')).toEqual([name]);
+  }
+});
+
+it('keeps the parts of a value that its input does not show', async () => {
+  await connect();
+  server.commit([['u', 'sign', ['a'], { name: 'a\r\nb', 'icon.color': '#11223380', 'icon.size': 2.123456 }]]);
+  await mount();
+  await type(input('Name'), 'a\nbc');
+  await type(all('[type=color]')[0]!, '#ff0000');
+  await key(input('Size'), 'ArrowUp');
+  expect(store.get('sign/a')).toMatchObject({ name: 'a\r\nbc', icon: { color: '#ff000080', size: 2.623456 } });
+});

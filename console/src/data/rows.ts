@@ -1,7 +1,7 @@
 /** Reads pages of a table with SQL on the server. */
 import { keepPreviousData, useQuery } from '@tanstack/react-query';
 import { createSearch, type Key, type Tree, type Value } from 'sharelite';
-import { keyText, numberOf, quoted, rowPath, showLeaf, type Leaf, type Table } from 'sharelite/tables';
+import { caselessGlob, keyText, numberOf, quoted, rowPath, showLeaf, type Leaf, type Table } from 'sharelite/tables';
 import { clientOptions, runSql, type SqlResult, type Statement } from '../app/api';
 import { href } from '../app/route';
 import { liveKey, useProject } from '../project/context';
@@ -75,6 +75,9 @@ export function combine(conditions: Statement[], operator: 'AND' | 'OR'): Statem
 }
 
 export function condition(table: Table, [name, operator, text]: Filter): Statement {
+  // LIKE is faster in large tables, but ignores the case of ASCII letters only.
+  if (operator === 'contains' && /\P{ASCII}/u.test(text))
+    return { sql: `${column(name)} GLOB ?`, params: [`*${caselessGlob(text)}*`] };
   if (operator === 'contains')
     return { sql: `${column(name)} LIKE ? ESCAPE '\\'`, params: [`%${text.replace(/[\\%_]/g, '\\$&')}%`] };
   if (!isComparison(operator))

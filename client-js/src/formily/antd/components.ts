@@ -1,7 +1,16 @@
-import { Input, NumberPicker, Select, Switch } from '@formily/antd-v5';
+import { Select, Switch } from '@formily/antd-v5';
 import type { SchemaReactComponents } from '@formily/react';
 import { FormItem, Group, Vector } from './decorators.js';
-import { ArrayCards, BytesInput, ColorPicker, JsonInput, NumberArray, Slider } from './inputs.js';
+import {
+  ArrayCards,
+  BytesInput,
+  ColorPicker,
+  JsonInput,
+  NumberArray,
+  NumberPicker,
+  Slider,
+  TextInput,
+} from './inputs.js';
 import { AssetPicker, ReferenceSelect, SharedTextArea } from './store-inputs.js';
 
 /**
@@ -15,7 +24,7 @@ export const components: SchemaReactComponents = {
   ColorPicker,
   FormItem,
   Group,
-  Input,
+  Input: TextInput,
   JsonInput,
   NumberArray,
   NumberPicker,

@@ -1,21 +1,27 @@
-/** Inputs that `@formily/antd-v5` lacks. */
+/** Inputs that `@formily/antd-v5` lacks, or whose own would change a value. */
 'use client';
 
-import { ArrayBase, ArrayCards as BaseArrayCards } from '@formily/antd-v5';
-import { observer } from '@formily/react';
+import {
+  ArrayBase,
+  ArrayCards as BaseArrayCards,
+  Input as BaseInput,
+  NumberPicker as BaseNumberPicker,
+} from '@formily/antd-v5';
+import { observer, type SchemaReactComponents } from '@formily/react';
 import {
   Button,
   ColorPicker as AntdColorPicker,
   Input,
-  InputNumber,
   Slider as AntdSlider,
   theme,
   Upload,
   type CardProps,
   type InputNumberProps,
+  type InputProps,
 } from 'antd';
-import { createElement as h, useState, type ChangeEvent, type ReactElement } from 'react';
+import { createElement as h, useRef, useState, type ChangeEvent, type ReactElement } from 'react';
 import { sameTree } from '../../bindings/same.js';
+import { numberOf, withAlphaOf } from '../../bindings/typed-text.js';
 import { toBase64 } from '../../capture/base64.js';
 import { textsOf } from '../language.js';
 import { Vector } from './decorators.js';
@@ -42,6 +48,52 @@ export const ArrayCards = ArrayBase.mixin(
   ),
 );
 
+function TextLine({ suffix, ...props }: Pick<InputProps, 'value' | 'suffix'>): ReactElement {
+  // An <input> would remove the line breaks from the value.
+  const [hadLines, setHadLines] = useState(false);
+  if (!hadLines && String(props.value).includes('\n')) setHadLines(true);
+  return hadLines ? h(BaseInput.TextArea, { ...props, autoSize: true }) : h(BaseInput, { ...props, suffix });
+}
+
+export const TextInput: SchemaReactComponents[string] = Object.assign(TextLine, { TextArea: BaseInput.TextArea });
+
+/** Ant Design's own parser drops the characters that it does not know, and so reads "2,5" as 25. */
+function parseNumber(text = ''): string {
+  const number = numberOf(text);
+  return typeof number === 'string' ? 'NaN' : String(number ?? '');
+}
+
+/** If the user leaves a text that is not a number, the earlier value returns: "1.234" of "1.234,5" must not stay. */
+export function NumberPicker(props: FormilyInputProps<number> & NumberProps): ReactElement {
+  const { value = null, onChange, onBlur } = props;
+  const typing = useRef<{ before: number | null; text: string }>(undefined);
+  function endTyping(): void {
+    if (typing.current && Number.isNaN(Number((props.parser ?? parseNumber)(typing.current.text))))
+      onChange(typing.current.before);
+    typing.current = undefined;
+  }
+  return h(BaseNumberPicker, {
+    parser: parseNumber,
+    ...(props as InputNumberProps),
+    value,
+    onInput(text) {
+      typing.current = { before: value, ...typing.current, text };
+    },
+    onStep(...step) {
+      typing.current = undefined;
+      (props as InputNumberProps).onStep?.(...step);
+    },
+    onPressEnter(event) {
+      endTyping();
+      props.onPressEnter?.(event);
+    },
+    onBlur() {
+      endTyping();
+      onBlur();
+    },
+  });
+}
+
 /** A slider with its number. */
 export function Slider({ style, ...props }: FormilyInputProps<number> & NumberProps): ReactElement {
   const { value, min = 0, max = 100, onChange, onFocus, onBlur } = props;
@@ -63,7 +115,7 @@ export function Slider({ style, ...props }: FormilyInputProps<number> & NumberPr
       onFocus,
       onBlur,
     }),
-    h(InputNumber<number>, { ...props, step, style: { flex: 'none', width: 112 } }),
+    h(NumberPicker, { ...props, step, style: { flex: 'none', width: 112 } }),
   );
 }
 
@@ -77,7 +129,7 @@ export function NumberArray({
   const numbers = Array.from({ length }, (_, index) => (Array.isArray(value) ? (value[index] ?? null) : null));
   const inputs = numbers.map((number, index) => {
     const name = 'XYZW'[index];
-    return h(InputNumber<number>, {
+    return h(NumberPicker, {
       ...props,
       key: index,
       value: number,
@@ -111,7 +163,12 @@ export function ColorPicker({
     { style: { ...ROW, gap: token.marginXS } },
     h(
       AntdColorPicker,
-      { value: value ?? null, disabled, disabledAlpha: true, onChange: (color) => onChange(color.toHexString()) },
+      {
+        value: value ?? null,
+        disabled,
+        disabledAlpha: true,
+        onChange: (color) => onChange(withAlphaOf(value, color.toHexString().slice(0, 7))),
+      },
       swatch,
     ),
     h(Input, {

@@ -11,7 +11,8 @@ import { fieldsAt } from '../../forms/fields.js';
 import { useContract, useStore } from '../../react/index.js';
 import { bindForm, type BoundForm, type FormOptions } from '../bind-form.js';
 import { formilySchema, type FormilySchema, type SchemaOptions } from '../formily-schema.js';
-import { pageLanguage, textsOf } from '../language.js';
+import { pageLanguage } from '../../bindings/typed-text.js';
+import { textsOf } from '../language.js';
 
 /** Options of `useRowForm`. `component` is called only when the row, the contract or the language changes. */
 export interface RowFormOptions extends FormOptions, Pick<SchemaOptions, 'component'> {}

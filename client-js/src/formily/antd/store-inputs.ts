@@ -10,7 +10,7 @@ import { fieldsAt, rowLabel } from '../../forms/fields.js';
 import { keySegment } from '../../paths/key.js';
 import { useContract, useRow, useStore } from '../../react/index.js';
 import { bindTextarea } from '../../text/index.js';
-import { pageLanguage } from '../language.js';
+import { foldText, pageLanguage } from '../../bindings/typed-text.js';
 import { childOf } from '../places.js';
 import { useFieldData } from './decorators.js';
 import type { FormilyInputProps } from './inputs.js';
@@ -44,7 +44,7 @@ export function ReferenceSelect({
     options,
     disabled: props.disabled || readOnly,
     showSearch: true,
-    optionFilterProp: 'label',
+    filterOption: (search, option) => foldText(String(option?.label)).includes(foldText(search)),
     labelRender: () => labelOf(chosen, value),
     onOpenChange: (isOpen) => isOpen && readOptions(),
     onChange: (key) => onChange(key ?? null),
