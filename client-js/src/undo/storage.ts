@@ -7,6 +7,8 @@ import { combined, type Step, type StepMutation } from './steps.js';
 
 /** In characters. Older steps are left out. */
 const MAX_LENGTH = 500_000;
+/** More writes of a step are always combined, or a long drag without a network would not fit. */
+const MAX_SEPARATE_WRITES = 100;
 
 type Project = Pick<LoadedProject, 'core' | 'contract'>;
 type Content = Pick<StepMutation, 'changes' | 'moves'>;
@@ -64,7 +66,7 @@ function encodeNewest(steps: readonly Step[], maxLength: number, project: Projec
 /** The writes are combined into one when all are answered. Until then, the answers may still change them. */
 function encodeStep(step: Step, project: Project, pending: ReadonlySet<string>): string {
   const stored = (writes: StepMutation[]): StoredWrite => encodeWrite(combined(writes, project.contract), project);
-  const isPending = step.writes.some(({ id }) => pending.has(String(id)));
+  const isPending = step.writes.length <= MAX_SEPARATE_WRITES && step.writes.some(({ id }) => pending.has(String(id)));
   const writes = isPending ? step.writes.map((write) => ({ id: write.id, ...stored([write]) })) : [stored(step.writes)];
   return JSON.stringify({ ...step, writes });
 }

@@ -22,6 +22,8 @@ const DEFAULT_DEPTH = 200;
 const CAPTURE_TIMEOUT = 1000;
 /** Minimum interval at which the steps are stored on the device. */
 const PERSIST_INTERVAL_MS = 500;
+/** With more pending mutations, an answer alone does not store the steps, because that reads all their writes. */
+const LONG_BACKLOG = 100;
 
 type StackName = 'undos' | 'redos';
 type Write = Pick<StepMutation, 'changes' | 'moves'> & { id: MutationId };
@@ -367,7 +369,7 @@ class UndoHistory implements UndoManager {
     else {
       // The step stays, because the user expects the next undo to be about it.
       if (write && outcome.kind === 'no_op') write.changes = [];
-      if (late.length === 0) return this.schedulePersist();
+      if (late.length === 0) return this.store.status.pending > LONG_BACKLOG ? undefined : this.schedulePersist();
     }
     this.notify(late);
   }
