@@ -31,7 +31,7 @@ window.edit = (kind, count) => {
   for (let n = 0; n < count; n++) {
     const x = ++edits + 0.1;
     if (kind === 'updates') store.set(`node/n${n % 10}`, { x, y: x }, { tag: 'drag' });
-    else store.transact((t) => t.insert('node', { id: `new${edits}`, parent: 'n0', name: 'new', x }));
+    else store.transact((t) => t.insert('node', { id: `new${edits}`, parent: 'n0', name: 'new', x, y: x }));
   }
 };
 
