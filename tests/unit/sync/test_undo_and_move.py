@@ -102,7 +102,8 @@ def bob(pipeline: WritePipeline) -> Editor:
 
 
 def upgrade(pipeline: WritePipeline, document: dict[str, Any]) -> None:
-    old, new = Contract.parse(HOUSE), Contract.parse(document)
+    old = Contract.parse(HOUSE)
+    new = Contract.parse(document)
     names = match_names(old.tables, new.tables)
     planned = plan(old, new, names)
     pipeline.change_schema(schema_change(new, planned.steps, planned.to_check, names), "cy")
