@@ -12,7 +12,10 @@ RUN python3 scripts/install.py
 # The root file system is read-only later, so the bytecode is compiled now.
 RUN python3 -m venv --without-pip /opt/sharelite \
     && .venv/bin/uv pip install --python /opt/sharelite --no-cache --compile-bytecode \
-        --constraint scripts/constraints.txt .
+        --require-hashes --constraints scripts/requirements.txt --build-constraints scripts/requirements.txt \
+        --requirements pyproject.toml \
+    && .venv/bin/uv pip install --python /opt/sharelite --no-cache --compile-bytecode \
+        --build-constraints scripts/requirements.txt --no-deps .
 
 FROM debian:trixie-slim
 # hadolint ignore=DL3008

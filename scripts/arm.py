@@ -10,7 +10,7 @@ import shutil
 import subprocess
 
 from scripts.cross_install import build_wheel, install_dependencies
-from scripts.install import BIN, STAMPS, debian_package, run, step
+from scripts.install import STAMPS, UV, debian_package, run, step
 
 QEMU = "qemu-aarch64-static"
 FOLDER = STAMPS / "arm"
@@ -27,7 +27,7 @@ def main() -> None:
     step("arm-python", str(FOLDER), [PYTHON], install_python)
     install_dependencies(SITE, "aarch64-manylinux_2_36", INTERPRETER.resolve().name.removeprefix("python"))
     wheel = build_wheel(FOLDER / "source")
-    run([BIN / "uv", "pip", "install", "--no-deps", "--reinstall", "--target", SITE, wheel], "installing the wheel")
+    run([UV, "pip", "install", "--no-deps", "--reinstall", "--target", SITE, wheel], "installing the wheel")
     print("Python for ARM:", PYTHON)
 
 

@@ -6,11 +6,9 @@ import shutil
 import sys
 from pathlib import Path
 
-from scripts.install import BIN, CONSTRAINTS, ROOT, digest, run, step, uv_index
+from scripts.install import LOCKED, PYTHON_LOCK, ROOT, UV, digest, run, step, uv_index
 from scripts.release import pack_server
 
-#: What the portable tests need in addition to the server's dependencies.
-TEST_PACKAGES = ("pytest", "pytest-xdist", "hypothesis", "moto[server]", "sqlalchemy")
 
 
 def install_conda_packages(target: Path, platform: str, *packages: str) -> None:
@@ -24,10 +22,10 @@ def install_conda_packages(target: Path, platform: str, *packages: str) -> None:
 
 def install_dependencies(target: Path, platform: str, python_version: str) -> None:
     """Install the locked packages in `target`. uv runs natively, which is much faster than an emulated pip."""
-    command = [str(BIN / "uv"), "pip", "install", *uv_index(), "--target", str(target)]
-    command += ["--python-platform", platform, "--python-version", python_version, "--constraint", str(CONSTRAINTS)]
-    command += ["--requirements", "pyproject.toml", *TEST_PACKAGES]
-    inputs = digest([ROOT / "pyproject.toml", CONSTRAINTS], str(command))
+    command = [str(UV), "pip", "install", *uv_index(), "--target", str(target)]
+    command += ["--python-platform", platform, "--python-version", python_version, *LOCKED]
+    command += ["--requirements", "pyproject.toml", "--group", "portable-tests"]
+    inputs = digest([ROOT / "pyproject.toml", PYTHON_LOCK], str(command))
     step(platform, inputs, [target / "apsw"], lambda: run(command, f"installing the Python packages for {platform}"))
 
 

@@ -10,6 +10,7 @@ import argparse
 import hashlib
 import os
 import platform
+import re
 import shutil
 import subprocess
 import sys
@@ -22,9 +23,16 @@ ROOT = Path(__file__).resolve().parent.parent
 STAMPS = ROOT / ".install"
 BIN, EXE = (ROOT / ".venv/Scripts", ".exe") if sys.platform == "win32" else (ROOT / ".venv/bin", "")
 VENV_PYTHON = BIN / f"python{EXE}"
+UV = BIN / f"uv{EXE}"
+PIP_INSTALL = (VENV_PYTHON, "-m", "pip", "install", "--quiet", "--disable-pip-version-check")
 STATIC = ROOT / "server/static"
-#: The locked versions that all tests use; `--newest` regenerates the file.
-CONSTRAINTS = ROOT / "scripts/constraints.txt"
+#: The versions and hashes of all Python packages, for all platforms. `--lock` writes it.
+PYTHON_LOCK = ROOT / "scripts/requirements.txt"
+#: Makes uv install only files that are locked. The path is relative, because uv splits it at spaces.
+LOCKED = (
+    "--require-hashes",
+    *(f"--{option}={PYTHON_LOCK.relative_to(ROOT)}" for option in ("constraints", "build-constraints")),
+)
 #: The inputs of a package's build; everything else in its folder is output or a test.
 SOURCES = ("src", "scripts", "index.html", "package.json", "*.ts", "tsconfig*.json")
 NPM_LOCK = ROOT / "package-lock.json"
@@ -38,15 +46,19 @@ MIN_NODE = (20, 19)
 def main() -> None:
     options = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     options.add_argument("--for-tests", action="store_true", help="also install a browser, nginx and other test tools")
-    options.add_argument("--newest", action="store_true", help="upgrade the Python packages and update constraints.txt")
+    options.add_argument("--lock", action="store_true", help="only update scripts/requirements.txt from pyproject.toml")
+    options.add_argument("--newest", action="store_true", help="like --lock, and upgrade all Python packages")
     options.add_argument("--without-docs", action="store_true", help="do not build the site at /docs")
     arguments = options.parse_args()
     os.chdir(ROOT)
     STAMPS.mkdir(exist_ok=True)
+    if arguments.lock or arguments.newest:
+        lock_python_packages(arguments.newest)
+        return
     node = node_version()
-    purpose = "test" if arguments.for_tests or arguments.newest else "demo"
+    purpose = "test" if arguments.for_tests else "demo"
     with ThreadPoolExecutor(2) as pool:
-        python = pool.submit(install_environment, purpose, arguments.newest)
+        python = pool.submit(install_environment, purpose)
         install_workspace(node)
         build_package(ROOT / "client-js", node)
         python.result()
@@ -62,32 +74,46 @@ def main() -> None:
             subprocess.run([VENV_PYTHON, f"scripts/{script}.py"], check=True)
 
 
-def install_environment(purpose: str, newest: bool) -> None:
+def install_environment(purpose: str) -> None:
     """The virtual environment with the dependencies that pyproject.toml lists for a purpose. It depends on its path and
     Python version."""
-    if newest or not venv_is_current():
-        make_venv()
-    packages = ["-e", f".[{purpose}]"]
-    if newest:
-        install_python(packages, "installing the newest Python packages")
-        freeze = [str(VENV_PYTHON), "-m", "pip", "freeze", "--exclude-editable"]
-        CONSTRAINTS.write_text(subprocess.run(freeze, capture_output=True, text=True, check=True).stdout)
+    install_uv()
     step(
         f"python-{purpose}",
-        digest([ROOT / "pyproject.toml", CONSTRAINTS], f"{sys.version} {ROOT}"),
+        digest([ROOT / "pyproject.toml", PYTHON_LOCK], f"{sys.version} {ROOT}"),
         [BIN / f"sharelite{EXE}", *([BIN / f"pytest{EXE}"] if purpose == "test" else [])],
-        lambda: install_python([*packages, "--constraint", str(CONSTRAINTS)], "installing the Python packages"),
+        lambda: install_python_packages(purpose),
     )
 
 
-def install_python(packages: Sequence[str], what: str) -> None:
-    """Install packages with uv, which takes seconds instead of minutes, from the index that pip is configured to use.
+def install_uv() -> None:
+    """Create the virtual environment with uv in it. Pip ignores hashes in constraints, so it gets a file of its own."""
+    if not venv_is_current():
+        make_venv()
+    (entry,) = re.findall(r"^uv==.*\n(?: +--hash.*\n)+", PYTHON_LOCK.read_text("utf-8"), re.MULTILINE)
+    requirement = STAMPS / "uv.txt"
+    requirement.write_text(entry)
+    step("uv", entry, [UV], lambda: run([*PIP_INSTALL, "--requirement", requirement], "installing uv"))
+
+
+def install_python_packages(purpose: str) -> None:
+    """Install with uv, which takes seconds instead of minutes, from the index that pip is configured to use.
     Pip does it where uv cannot, for example because only pip knows the credentials."""
-    pip = [str(VENV_PYTHON), "-m", "pip"]
-    run([*pip, "install", "--quiet", "--disable-pip-version-check", "uv"], "installing uv")
-    uv = [str(BIN / f"uv{EXE}"), "pip", "install", "--quiet", "--python", str(VENV_PYTHON), *uv_index(), *packages]
-    if try_run(uv, what):
-        run([*pip, "install", "--quiet", "--disable-pip-version-check", *packages], f"{what} with pip instead")
+    uv: list[str | Path] = [UV, "pip", "install", "--quiet", "--python", VENV_PYTHON, *uv_index()]
+    packages = ["--requirements", "pyproject.toml", "--extra", purpose, "--group", "build"]
+    if try_run([*uv, *LOCKED, *packages], "installing the Python packages"):
+        run([*PIP_INSTALL, "--requirement", PYTHON_LOCK], "installing all locked Python packages with pip instead")
+    # Without an index, this fails if pyproject.toml needs a package that is not locked.
+    run([*uv, "--no-index", "--no-build-isolation", "--editable", f".[{purpose}]"], "installing the server")
+
+
+def lock_python_packages(upgrade: bool) -> None:
+    """Write PYTHON_LOCK. Without `upgrade`, it keeps the versions that pyproject.toml still allows."""
+    install_uv()
+    command = [str(UV), "pip", "compile", *uv_index(), "pyproject.toml", "--all-extras", "--group", "build"]
+    command += ["--universal", "--python-version", "3.11", "--generate-hashes", "--no-annotate"]
+    command += ["--custom-compile-command", "python scripts/install.py --lock", "--output-file", str(PYTHON_LOCK)]
+    run([*command, "--upgrade"] if upgrade else command, "locking the Python packages")
 
 
 def uv_index() -> list[str]:
@@ -157,7 +183,7 @@ def build(folder: Path, target: Path) -> None:
 def pack_demo_data() -> None:
     """Pack the demo's data next to its page, so that the wheel contains them."""
     sources = digest(
-        [*ROOT.glob("demo/data/*.py"), *ROOT.glob("demo/data/files/*"), *ROOT.glob("contracts/*"), CONSTRAINTS]
+        [*ROOT.glob("demo/data/*.py"), *ROOT.glob("demo/data/files/*"), *ROOT.glob("contracts/*"), PYTHON_LOCK]
     )
     target = STATIC / "demo-data"
     pack: list[str | Path] = [VENV_PYTHON, "-m", "demo.data.pack", target]
