@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ssl
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
@@ -54,7 +55,9 @@ class RemoteServer:
         if not url.startswith(("http://", "https://")):
             raise ServerError(f"--url {url}: not a server address; expected a URL like {DEFAULT_URL}")
         try:
-            self._client = httpx.Client(base_url=url.rstrip("/"), headers=headers, timeout=60.0)
+            # Loading the certificates takes 80 ms. A context without any trusts no server.
+            verify = url.startswith("https://") or ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            self._client = httpx.Client(base_url=url.rstrip("/"), headers=headers, timeout=60.0, verify=verify)
         except (httpx.InvalidURL, ValueError) as problem:
             raise ServerError(f"--url {url}: not a server address: {problem}") from None
 
