@@ -62,16 +62,19 @@ def main() -> None:
         install_workspace(node)
         build_package(ROOT / "client-js", node)
         python.result()
-        others = [pool.submit(build_package, ROOT / name, node) for name in ("demo", "console")]
-        others += [
-            pool.submit(work)
-            for work in ([pack_demo_data] if arguments.without_docs else [build_documentation, pack_demo_data])
-        ]
+        # The documentation takes as long as the rest, so it starts first.
+        others = [] if arguments.without_docs else [pool.submit(build_documentation)]
+        others += [pool.submit(build_package, ROOT / name, node) for name in ("demo", "console")]
+        others.append(pool.submit(pack_demo_data))
+        if arguments.for_tests and sys.platform == "linux":  # other systems run fewer tests: scripts/test.py
+            others.append(pool.submit(install_test_tools))
         for each in others:
             each.result()
-    if arguments.for_tests and sys.platform == "linux":  # other systems run fewer tests: scripts/test.py
-        for script in ("browser", "system_tools"):
-            subprocess.run([VENV_PYTHON, f"scripts/{script}.py"], check=True)
+
+
+def install_test_tools() -> None:
+    for script in ("browser", "system_tools"):
+        subprocess.run([VENV_PYTHON, f"scripts/{script}.py"], check=True)
 
 
 def install_environment(purpose: str) -> None:
