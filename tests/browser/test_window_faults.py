@@ -19,8 +19,7 @@ from tests.support.counting_proxy import CountingProxy
 from tests.support.server_process import ROOT, RunningServer
 from tests.support.window_processes import BrowserProcess, Window, frozen, leader_of, running_browser
 
-long = pytest.mark.long
-BROWSERS = ("chromium", pytest.param("firefox", marks=long), pytest.param("webkit", marks=long))
+BROWSERS = ("chromium", pytest.param("firefox", marks=pytest.mark.long), pytest.param("webkit", marks=pytest.mark.long))
 in_all_browsers = pytest.mark.parametrize("user", BROWSERS, indirect=True)
 in_chromium = pytest.mark.parametrize("user", ["chromium"], indirect=True)
 ROUNDS = 12
@@ -193,7 +192,7 @@ def test_a_window_opens_offline_while_another_one_writes_all_the_time(user: User
             assert user.open().run("store.status.storage") == "device"
 
 
-@long
+@pytest.mark.long
 @in_all_browsers
 def test_no_edit_is_lost_in_random_faults(user: User) -> None:  # B2, B13
     seed = int(os.environ.get("FUZZ_SEED", time.time()))
@@ -211,7 +210,7 @@ def test_no_edit_is_lost_in_random_faults(user: User) -> None:  # B2, B13
     leader_of(user.windows)
 
 
-@long
+@pytest.mark.long
 @in_chromium
 @pytest.mark.parametrize(
     ("method", "parameters"),
@@ -233,7 +232,7 @@ def test_no_edit_is_lost_if_storage_fails_offline(user: User, method: str, param
     user.check()
 
 
-@long
+@pytest.mark.long
 @in_all_browsers
 def test_builds_with_different_formats_run_side_by_side(user: User) -> None:  # B2, B14
     old = list(user.windows)
@@ -247,7 +246,7 @@ def test_builds_with_different_formats_run_side_by_side(user: User) -> None:  # 
         leader_of(windows)
 
 
-@long
+@pytest.mark.long
 @in_all_browsers
 def test_another_user_neither_sees_nor_sends_the_stored_edits(user: User, tmp_path: Path) -> None:  # B5
     as_bob = user.options | {"token": token_of("bob", tmp_path / "keys.json")}

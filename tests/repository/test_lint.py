@@ -10,6 +10,8 @@ from scripts.lint.sources import Sources
 
 Check = Callable[[Sources], Iterator[str]]
 
+RULE = {"server/SPEC.md": "- **M1** a"}
+TEST = "def test_a() -> None:  # M1\n    pass"
 TYPES_ONLY = "if TYPE_CHECKING:\n    from a import A\nA()"
 CYCLE = {"client-js/src/core/a.ts": "import type { B } from './b.js';", "client-js/src/core/b.ts": "import './a.js';"}
 PACKAGE = {"client-js/package.json": '{"exports": {".": {}, "./react": {}}}'}
@@ -49,7 +51,9 @@ FAULTS: list[tuple[Check, dict[str, str], str]] = [
     (spec_rules.rule_numbers, {"server/SPEC.md": "## M: a", "client-js/SPEC.md": "## M: b"}, "another section M"),
     (spec_rules.rule_lengths, {"server/SPEC.md": "- **M1** a\n " + " word" * 35}, "M1 has 36 words"),
     (spec_rules.rules_of_tests, {"client-js/SPEC.md": "- **S1** a"}, "no test names S1"),
-    (spec_rules.rules_of_tests, {"tests/unit/test_a.py": "def test_a() -> None:  # M2"}, "no rule M2"),
+    (spec_rules.rules_of_tests, {"tests/unit/test_a.py": TEST}, "no rule M1"),
+    (spec_rules.rules_of_tests, {**RULE, "tests/test_a.py": f"@pytest.mark.long\n{TEST}"}, "no test names M1"),
+    (spec_rules.rules_of_tests, {**RULE, "tests/test_a.py": f"pytestmark = pytest.mark.long\n{TEST}"}, "names M1"),
     (spec_rules.references_to_rules, {"server/a.py": "# SPEC M2"}, "existing rules"),
     (pages.links, {"docs/a.md": "[text](missing.md)"}, "leads to no file"),
     (pages.commands, {"Makefile": "test:", "a.md": "`make tests`"}, "no target tests"),
