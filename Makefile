@@ -25,20 +25,20 @@ develop:      ## like install, and all that the tests need: pytest, linters, a b
 format: develop ## format Python and TypeScript, and apply the linters' safe repairs
 	@.venv/bin/ruff format --quiet && .venv/bin/ruff check --fix --quiet && npm run --silent format
 
-lint: develop ## check formatting, layers and prose
+lint: develop ## check formatting, types, layers and prose
 	@.venv/bin/python scripts/test.py lint
 
-test: develop ## linters, type checkers and the quick tests of every package
+test: develop ## linters and the quick tests of every package
 	@.venv/bin/python scripts/test.py quick
 
-test-slow: develop ## the tests that `make test` leaves out: real servers, clusters, browsers, more seeds
+test-slow: develop ## what `make test` leaves out: type checkers, real servers, clusters, browsers, more seeds
 	@.venv/bin/python scripts/test.py slow browser
 
 test-all: develop ## both; run this before you merge
 	@.venv/bin/python scripts/test.py quick slow browser
 
-test-long: develop ## the long tests: other projects' suites, every crash point, many killed nodes
-	@.venv/bin/python scripts/test.py long
+test-long: develop ## the long tests: other projects' suites, every crash point, many killed nodes; PART=crash runs one part
+	@.venv/bin/python scripts/test.py long$(PART:%=-%)
 
 bench: develop ## run all benchmarks and compare the results with their gates
 	@.venv/bin/python -m bench

@@ -4,6 +4,8 @@ import { defineConfig } from 'vitest/config';
 const TIMEOUT_MS = process.env['SHARELITE_LONG'] ? 1_800_000 : 60_000;
 /** These took more than a quarter of the time of all unit tests, so `make test` leaves them to the slow lane. */
 const SLOW_UNIT_TESTS = ['move', 'device', 'viewer'].map((name) => `test/unit/${name}.test.ts`);
+/** These depend on how an engine stores values and reports errors, so the slow lane repeats them on both engines. */
+const ENGINE_TESTS = 'test/unit/{capture,contract,core,core-draft,digest,engine,faults,store,wire,writes}.test.ts';
 
 export default defineConfig({
   test: {
@@ -21,6 +23,10 @@ export default defineConfig({
           // The files share a process, which halves the time. So a test must restore the globals that it replaces.
           isolate: false,
         },
+      },
+      {
+        extends: true,
+        test: { name: 'slow', include: ['test/!(unit)/**/*.test.ts', ...SLOW_UNIT_TESTS, ENGINE_TESTS] },
       },
       { extends: true, test: { name: 'all', include: ['test/**/*.test.ts'] } },
     ],

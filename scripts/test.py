@@ -22,6 +22,22 @@ ROOT = Path(__file__).resolve().parent.parent
 BIN = ROOT / (".venv/Scripts" if sys.platform == "win32" else ".venv/bin")
 #: One test often starts several servers or a browser, so more workers than cores only slow each other down.
 WORKERS = min(max(os.cpu_count() or 2, 2), 6)
+#: The parts of the long Python tests, each for at most 40 minutes on two cores. A file belongs to the first part that
+#: lists the start of its path.
+LONG_PARTS = {
+    "windows": ("compat/test_windows",),
+    "compat": ("compat/",),
+    "release": ("repository/", "browser/test_release_files"),
+    "browser": ("browser/",),
+    "partitions": ("cluster/test_cluster_partitions",),
+    "cluster": ("cluster/",),
+    "shards": ("shards/",),
+    "simulation": ("simulation/",),
+    "crash": ("crash/",),
+    "http": ("http/",),
+    "formats": ("unit/schema/", "unit/transfer/"),
+    "unit": ("unit/",),
+}
 
 
 class Check(NamedTuple):
@@ -44,21 +60,32 @@ def npm(name: str, *arguments: str) -> Check:
     return Check(name, (shutil.which("npm") or "npm", "--silent", *arguments))  # on Windows, npm is npm.cmd
 
 
+def python_test_files() -> list[str]:
+    return sorted(path.relative_to(ROOT).as_posix() for path in ROOT.glob("tests/**/test_*.py"))
+
+
 def portable_files() -> list[str]:
     """The test files with the marker `portable`. `-m` would import the others too, which fails without Linux."""
     marker = re.compile(r"^pytestmark = .*\bpytest\.mark\.portable\b", re.MULTILINE)
-    files = sorted(ROOT.glob("tests/**/test_*.py"))
-    return [path.relative_to(ROOT).as_posix() for path in files if marker.search(path.read_text("utf-8"))]
+    return [path for path in python_test_files() if marker.search((ROOT / path).read_text("utf-8"))]
 
 
-def pytest(markers: str, *options: str) -> Check:
+def long_part_of(path: str) -> str | None:
+    return next((part for part, starts in LONG_PARTS.items() if path.removeprefix("tests/").startswith(starts)), None)
+
+
+def pytest(markers: str, *arguments: str) -> Check:
     workers = ("-n", str(WORKERS), "--dist", "loadgroup", "--max-worker-restart", "2")
-    files = () if sys.platform == "linux" else portable_files()
-    return python(f"pytest: {markers}", "pytest", "-q", "--durations", "15", "-m", markers, *workers, *options, *files)
+    return python(f"pytest: {markers}", "pytest", "-q", "--durations", "15", "-m", markers, *workers, *arguments)
 
 
-def client(script: str) -> Check:
-    return npm(f"client: {script}", "run", script, "--workspace", "client-js")
+def long_pytest(part: str) -> Check:
+    files = [path for path in python_test_files() if long_part_of(path) == part]
+    return pytest("long", "-o", "faulthandler_timeout=7200", *files)._replace(name=f"pytest: long-{part}")
+
+
+def client(script: str, *arguments: str) -> Check:
+    return npm(" ".join(("client:", script, *arguments)), "run", script, "--workspace", "client-js", "--", *arguments)
 
 
 def mypy(platform: str, *arguments: str) -> list[Check]:
@@ -73,33 +100,34 @@ LINT = [
     npm("biome", "run", "lint"),
     python("structure and prose", "scripts.lint"),
 ]
+TYPES = [
+    *mypy("linux"),
+    npm("tsc", "run", "typecheck", "--workspaces", "--if-present"),
+    *mypy("win32", "--package", "sharelite"),
+    client("typecheck:api"),
+    client("docs"),
+    npm("tsc: docs", "exec", "--no", "--", "tsc", "--project", "docs/.vitepress"),
+]
+FILES = [] if sys.platform == "linux" else portable_files()
 #: The first check of a lane prints as it goes. The others run beside it, one after another, the long ones first.
 LANES = {
-    "lint": LINT,
-    "quick": [
-        pytest("(quick or not slow) and not long"),
-        client("test:quick"),
-        npm("tsc", "run", "typecheck", "--workspaces", "--if-present"),
-        *mypy("linux"),
-        npm("tsc: docs", "exec", "--no", "--", "tsc", "--project", "docs/.vitepress"),
-        *LINT,
-    ],
-    "slow": [
-        pytest("slow and not (quick or browser or long)"),
-        client("test"),
-        client("typecheck:api"),
-        client("docs"),
-        *mypy("win32", "--package", "sharelite"),
-    ],
-    "browser": [pytest("browser and not (quick or long)")],
-    "long": [pytest("long", "-o", "faulthandler_timeout=7200"), client("test")],
+    "lint": [*TYPES, *LINT],
+    "quick": [pytest("(quick or not slow) and not long", *FILES), client("test:quick"), *LINT],
+    # The type checkers use the time in which these tests wait for elections and timeouts.
+    "slow": [pytest("slow and not (quick or browser or long)", *FILES), client("test:slow"), *TYPES],
+    "browser": [pytest("browser and not (quick or long)", *FILES)],
+    **{f"long-{part}": [long_pytest(part)] for part in LONG_PARTS},
+    "long-client": [client("test", "--exclude", "test/{fuzz,laws}/**")],
+    "long-fuzz": [client("test", "test/fuzz/")],
+    "long-laws": [client("test", "test/laws/")],
 }
+LONG_LANES = [lane for lane in LANES if lane.startswith("long-")]
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("lanes", nargs="+", choices=LANES)
-    lanes = parser.parse_args().lanes
+    parser.add_argument("lanes", nargs="+", choices=[*LANES, "long"], help="long stands for all its parts")
+    lanes = [lane for name in parser.parse_args().lanes for lane in (LONG_LANES if name == "long" else [name])]
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(encoding="utf-8")  # on Windows, pipes use a legacy code page
     results = [result for lane in lanes for result in run_lane(LANES[lane], environment_of(lane))]
@@ -141,7 +169,7 @@ def environment_of(lane: str) -> dict[str, str]:
     """Let Python cache bytecode: the tests start hundreds of servers, each in half the time (measured)."""
     environment = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
     environment["PYTHONUTF8"] = "1"  # tests read their files without naming an encoding
-    if lane == "long":
+    if lane in LONG_LANES:
         environment |= {"SHARELITE_LONG": "1", "FUZZ_HISTORIES": "1000", "FUZZ_ROUNDS": "40"}
     environment["FORCE_COLOR" if sys.stdout.isatty() else "NO_COLOR"] = "1"
     return environment

@@ -11,11 +11,30 @@ permissions:
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        part:
+          - windows
+          - compat
+          - release
+          - browser
+          - partitions
+          - cluster
+          - shards
+          - simulation
+          - crash
+          - http
+          - formats
+          - unit
+          - client
+          - fuzz
+          - laws
     runs-on: ubuntu-24.04
     container:
       image: node:20-bookworm
       options: --init --privileged --shm-size 6g
-    timeout-minutes: 300
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
         with:
@@ -25,4 +44,4 @@ jobs:
           init-shell: none
       - run: git config --global --add safe.directory "$PWD"
       - run: apt-get update && apt-get install --yes --no-install-recommends "lib$(py3versions -d)-testsuite"
-      - run: make test-long
+      - run: make test-long PART=${{ matrix.part }}
