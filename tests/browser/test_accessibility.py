@@ -25,7 +25,10 @@ MAX_TABS = 300
 
 @pytest.mark.parametrize(
     ("language", "names"),
-    [("zh", ("报表", "切换身份…", "版本")), ("en", ("Report", "View as…", "Versions"))],
+    [
+        ("zh", ("报表", "切换身份…", "版本")),
+        pytest.param("en", ("Report", "View as…", "Versions"), marks=pytest.mark.long),
+    ],
     ids=["dark Chinese", "light English"],
 )
 def test_no_page_has_serious_accessibility_violations(

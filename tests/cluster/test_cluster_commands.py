@@ -23,6 +23,7 @@ from tests.support.command_line import error_of, output_of
 from tests.support.foreign_databases import SAMPLE, database_bytes
 from tests.support.free_ports import free_port
 from tests.support.import_export import import_file
+from tests.support.lanes import long_except
 from tests.support.network_namespaces import network
 from tests.support.server_process import ROOT, RunningServer
 from tests.support.server_thread import NOTES
@@ -185,7 +186,7 @@ def test_a_node_can_continue_alone_after_losing_its_cluster(growing: GrowingClus
     assert [edit(b, project, counter) for counter in range(1, 22)] == [*answers, (200, {"version": 22})]
 
 
-@pytest.mark.parametrize("in_cluster", [True, False])
+@pytest.mark.parametrize("in_cluster", long_except([True, False], True))
 def test_a_node_killed_while_leaving_continues_alone(growing: GrowingCluster, in_cluster: bool) -> None:  # K20
     a, project = in_a_cluster(growing)
     answers = [edit(a, project, counter) for counter in range(1, 21)]

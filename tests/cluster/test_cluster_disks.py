@@ -12,6 +12,7 @@ import pytest
 
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_processes
 from tests.support.cluster_workload import Workload, wait_until_converged
+from tests.support.lanes import long_except
 from tests.support.server_process import TIMEOUT
 from tests.support.small_disks import disks, fill
 
@@ -34,7 +35,7 @@ def wait_until_unready(node: NodeProcess) -> None:
         pause.wait(0.05)
 
 
-@pytest.mark.parametrize("who", ["leader", "follower"])
+@pytest.mark.parametrize("who", long_except(["leader", "follower"], "leader"))
 def test_a_node_with_a_full_disk_stops_no_other_and_recovers(small: ClusterProcesses, who: str) -> None:  # K16
     workload = Workload(small, timeout=1.0)
     with workload.running():
@@ -86,7 +87,7 @@ def restart_damaged(cluster: ClusterProcesses, workload: Workload, what: str) ->
     return victim
 
 
-@pytest.mark.parametrize("what", ["log", "data"])
+@pytest.mark.parametrize("what", long_except(["log", "data"], "log"))
 def test_a_project_with_flipped_bits_is_rebuilt(cluster: ClusterProcesses, what: str) -> None:  # K13
     workload = Workload(cluster, timeout=2.0)
     with workload.running():
@@ -121,6 +122,7 @@ def test_flipped_bits_in_a_follower_log_are_detected_on_read(cluster: ClusterPro
     workload.check_files()
 
 
+@pytest.mark.long
 def test_flipped_bits_in_a_follower_database_are_repaired_at_its_next_start(cluster: ClusterProcesses) -> None:  # K13
     workload = Workload(cluster, timeout=2.0)
     with workload.running():
@@ -135,6 +137,7 @@ def test_flipped_bits_in_a_follower_database_are_repaired_at_its_next_start(clus
     workload.check_files()
 
 
+@pytest.mark.long
 def test_a_node_with_flipped_bits_in_its_journal_does_not_start(cluster: ClusterProcesses) -> None:  # K17
     workload = Workload(cluster, timeout=2.0)
     with workload.running():

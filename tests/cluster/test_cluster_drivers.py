@@ -184,6 +184,7 @@ def test_the_driver_reports_the_true_outcome_in_forty_rounds(cluster: ClusterPro
     run_transfers(cluster, 40, 2)
 
 
+@pytest.mark.long
 def test_a_transaction_with_random_values_is_one_version_and_identical_on_every_node(
     cluster: ClusterProcesses,
 ) -> None:  # Q1

@@ -182,6 +182,7 @@ def test_a_node_catches_up_with_a_catalog_that_dropped_its_history(
     assert rows(cluster, "c", cluster["c"].project()) == []
 
 
+@pytest.mark.long
 def test_real_nodes_that_are_killed_after_a_cut_keep_every_write(tmp_path: Path) -> None:  # H15, K1
     with cluster_processes(tmp_path) as cluster:
         workload = Workload(cluster, writers=1)
@@ -230,6 +231,7 @@ def pass_days(cluster: ClusterProcesses, days: range, marker: str) -> None:
         assert remains() == []
 
 
+@pytest.mark.long
 def test_an_idle_cluster_of_real_nodes_forgets_when_its_clocks_advance(tmp_path: Path) -> None:  # H15, L18
     cluster = ClusterProcesses(tmp_path)
     for node in cluster.nodes.values():

@@ -19,7 +19,7 @@ from tests.support.cluster_processes import ClusterProcesses, cluster_processes
 from tests.support.cluster_workload import Workload, wait_until_converged
 from tests.support.linearizability import INFINITE, Operation, linearizable
 
-ROUNDS = 10
+ROUNDS = 4
 LONG_ROUNDS = 100
 #: Seconds until a write must succeed after all nodes are back.
 RECOVERY_SECONDS = 5.0
@@ -90,6 +90,7 @@ def requesting_snapshots(workload: Workload) -> Iterator[None]:
         requester.join()
 
 
+@pytest.mark.long
 def test_snapshots_are_identical_after_nodes_were_killed(cluster: ClusterProcesses) -> None:  # K9, I4
     run_rounds(cluster, 4, 5, requesting_snapshots)
     folder = cluster["a"].data.parent
@@ -187,6 +188,7 @@ def pause_nodes(cluster: ClusterProcesses, rounds: int, most: float, seed: int) 
     workload.check_files()
 
 
+@pytest.mark.long
 def test_briefly_paused_nodes_lose_no_acknowledged_write(cluster: ClusterProcesses) -> None:  # K2
     pause_nodes(cluster, 2, 2.0, 3)
 
@@ -196,6 +198,7 @@ def test_long_paused_nodes_lose_no_acknowledged_write(cluster: ClusterProcesses)
     pause_nodes(cluster, 20, 30.0, 4)
 
 
+@pytest.mark.long
 def test_a_client_ahead_of_a_restarted_node_is_not_reset(cluster: ClusterProcesses) -> None:  # K8
     """One node misses the last commits, and is alone for a while when the cluster restarts."""
     workload = Workload(cluster, timeout=2.0)

@@ -21,6 +21,7 @@ from tests.support.cluster_processes import (
     node_address,
 )
 from tests.support.cluster_workload import Workload, wait_until_converged
+from tests.support.lanes import long_except
 from tests.support.server_process import TIMEOUT
 
 
@@ -30,7 +31,7 @@ def cluster(tmp_path: Path) -> Iterator[ClusterProcesses]:
         yield created
 
 
-@pytest.mark.parametrize("acked", [1, 30])
+@pytest.mark.parametrize("acked", long_except([1, 30], 30))
 def test_a_wiped_node_rejoins_as_a_new_member(cluster: ClusterProcesses, acked: int) -> None:  # K10
     workload = Workload(cluster)
     with workload.running():
@@ -78,6 +79,7 @@ def start_from_old_files(cluster: ClusterProcesses, workload: Workload, victim: 
     return not victim.alive
 
 
+@pytest.mark.long
 def test_a_node_restored_from_an_older_copy_loses_no_data(cluster: ClusterProcesses) -> None:  # K10, K17
     workload = Workload(cluster)
     with workload.running():

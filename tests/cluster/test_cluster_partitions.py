@@ -210,6 +210,7 @@ def cut_and_heal_five(folder: Path, cuts: Sequence[Cut], seconds: float) -> None
         cut_and_heal(wires, cluster, cuts, seconds)
 
 
+@pytest.mark.long
 def test_five_nodes_lose_nothing_in_a_partition(tmp_path: Path) -> None:  # K3, K18
     cut_and_heal_five(tmp_path, (two_and_three, two_one_two), SHORT)
 
@@ -220,7 +221,7 @@ def test_five_nodes_lose_nothing_in_any_partition(tmp_path: Path) -> None:  # K3
 
 
 def test_no_acknowledged_write_is_lost_in_partitions(wires: Network, cluster: ClusterProcesses) -> None:  # K3, K18
-    cut_and_heal(wires, cluster, CUTS, SHORT)
+    cut_and_heal(wires, cluster, (isolate_leader, leader_cannot_receive, one_way_between_two), SHORT)
 
 
 @pytest.mark.long
@@ -277,6 +278,7 @@ def wait_for_catch_up(cluster: ClusterProcesses, workload: Workload, name: str) 
     cluster[name].wait_for_path(f"/v1/projects/{workload.project}?level=strict")
 
 
+@pytest.mark.long
 def test_an_isolated_leader_catches_up_with_a_large_backlog(wires: Network, cluster: ClusterProcesses) -> None:  # K3
     backlog(wires, cluster, 8)
 

@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_processes
 from tests.support.cluster_workload import Workload, wait_until_converged
+from tests.support.lanes import seeds
 
 #: Bytes. SQLite checkpoints, and hence syncs, only larger write-ahead logs, so a smaller one may be entirely unsynced.
 UNSYNCED = 900 * 4120
@@ -32,7 +33,7 @@ def drop_unsynced_writes(node: NodeProcess, rng: random.Random) -> None:
         path.unlink()
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", seeds(1, 2))
 def test_acknowledged_writes_survive_a_power_loss_of_all_nodes(cluster: ClusterProcesses, seed: int) -> None:  # K1
     rng = random.Random(seed)
     workload = Workload(cluster, timeout=2.0)

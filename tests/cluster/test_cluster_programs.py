@@ -16,6 +16,7 @@ from sharelite.dbapi import Connection, OperationalError, connect
 from tests.support.cluster_processes import ClusterProcesses, NodeProcess, cluster_processes
 from tests.support.cluster_workload import wait_until_converged
 from tests.support.driver_internals import socket_of
+from tests.support.lanes import long_except
 from tests.support.server_process import TIMEOUT
 
 INSERT = "INSERT INTO item(id, part) VALUES (?, ?)"
@@ -76,7 +77,7 @@ def when_written(cluster: ClusterProcesses, project: str, killed: str) -> thread
     return killer
 
 
-@pytest.mark.parametrize("at", ["leader", "follower"])
+@pytest.mark.parametrize("at", long_except(["leader", "follower"], "follower"))
 def test_a_bulk_insert_survives_the_loss_of_the_leader_without_duplicates(
     cluster: ClusterProcesses, project: str, at: str
 ) -> None:  # D1, D2

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,6 +10,7 @@ import pytest
 from tests.support.building_site import OWNER, create_site
 from tests.support.changing_site import not_empty
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
+from tests.support.lanes import seeds
 from tests.support.scoped_sockets import check_convergence, follow, load_scope, open_scope
 from tests.support.tenants import Caller, login
 from tests.support.waiting import wait_for
@@ -22,7 +22,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[InProcessClust
         yield created
 
 
-@pytest.mark.parametrize("seed", range(100, 110 if os.environ.get("SHARELITE_LONG") else 101))
+@pytest.mark.parametrize("seed", seeds(1, 10, first=100))
 def test_file_and_feed_give_the_rows_of_the_scope_on_every_node(cluster: InProcessCluster, seed: int) -> None:  # P34
     check_convergence(list(cluster.serving.values()), seed, steps=40)
 

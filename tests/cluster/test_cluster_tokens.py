@@ -13,7 +13,7 @@ from sharelite.access.roles import RoleClaim
 from sharelite.access.tokens import Grants, issue, load_keys
 from tests.http.test_app import key_file
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
-from tests.support.server_thread import NOTES
+from tests.support.server_thread import LONG_LEASES, NOTES
 
 EDIT = {"changes": [["s", "note", ["n"], {"text": "x"}]]}
 
@@ -43,7 +43,7 @@ class ClusterWithKeys:
 def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterWithKeys]:
     folder = tmp_path_factory.mktemp("guarded")
     path = key_file(folder)
-    with in_process_cluster(folder, keys=path) as cluster:
+    with in_process_cluster(folder, keys=path, limits=LONG_LEASES) as cluster:
         yield ClusterWithKeys(cluster, load_keys(path))
 
 

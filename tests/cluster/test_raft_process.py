@@ -452,6 +452,7 @@ def kill_rounds(cluster: RealCluster, rounds: int, rng: random.Random) -> None:
     assert sum(len(writer.acked) for writer in writers) > 0
 
 
+@pytest.mark.long
 def test_killing_any_nodes_loses_no_record(tmp_path: Path) -> None:  # K1
     with RealCluster(tmp_path) as cluster:
         kill_rounds(cluster, 4, random.Random(4))

@@ -16,6 +16,7 @@ from sharelite.common.names import CATALOG_ID
 from sharelite.sync.log.log_entry import LogEntry, encode
 from sharelite.sync.mutations.dry_run import DryRun
 from tests.support.in_process_cluster import InProcessCluster, in_process_cluster
+from tests.support.lanes import long_except
 from tests.support.pipeline_internals import PipelineInternals
 from tests.support.replicas import open_project, push, take_offline, texts, trim, write
 from tests.support.waiting import wait_for
@@ -89,7 +90,7 @@ def assert_quarantined(cluster: InProcessCluster, project: str) -> None:
         assert cluster[node].http.get("/readyz").status_code == 503
 
 
-@pytest.mark.parametrize("what", POISON)
+@pytest.mark.parametrize("what", long_except(POISON, "missing row", "wrong type", "not a schema step", "invalid JSON"))
 def test_an_unappliable_entry_quarantines_only_its_project(cluster: InProcessCluster, what: str) -> None:  # K15
     project = cluster.project()
     other = cluster.project()

@@ -12,6 +12,7 @@ import pytest
 
 import sharelite
 from sharelite.dbapi import Connection, connect
+from tests.support.lanes import seeds
 from tests.support.server_thread import LONG_LEASES, TIMEOUT, ServerThread
 
 STEPS = 60
@@ -241,7 +242,7 @@ def run_program(server: ServerThread, seed: int, steps: int = STEPS) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", seeds(4, 12))
 def test_a_random_program_behaves_as_with_sqlite3(server: ServerThread, seed: int) -> None:  # D1
     run_program(server, seed)
 

@@ -8,18 +8,17 @@ import pytest
 
 from tests.support.asset_model import AssetModel
 from tests.support.asset_model_server import KilledModelServer, ModelServer
-
-BACKUPS = pytest.mark.parametrize("is_backup_shared", [False, True], ids=["separate", "same address"])
+from tests.support.lanes import long_except
 
 
 @pytest.mark.slow
-@BACKUPS
+@pytest.mark.parametrize("is_backup_shared", long_except([False, True], False))
 def test_kept_versions_can_read_their_files(tmp_path: Path, is_backup_shared: bool) -> None:  # J18, J25, J26, J27, J28
     AssetModel(ModelServer(tmp_path, is_backup_shared), seed=int(is_backup_shared)).run(steps=58)
 
 
 @pytest.mark.long
-@BACKUPS
+@pytest.mark.parametrize("is_backup_shared", [False, True])
 def test_kept_versions_can_read_their_files_after_kills(tmp_path: Path, is_backup_shared: bool) -> None:  # J28
     server = KilledModelServer(tmp_path, is_backup_shared)
 

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from sharelite.dbapi import Connection, OperationalError, connect
+from tests.support.lanes import long_except
 from tests.support.server_process import TIMEOUT, RunningServer
 from tests.support.write_pipelines import SCENE
 
@@ -44,7 +45,7 @@ def found(connection: Connection, name: str) -> int:
     return int(row[0])
 
 
-@pytest.mark.parametrize("killed", PHASES)
+@pytest.mark.parametrize("killed", long_except(PHASES, "write", "commit"))
 def test_a_transaction_is_atomic_if_the_server_is_killed_after_any_statement(
     server: RunningServer, ann: Connection, killed: str
 ) -> None:  # D2, Q9

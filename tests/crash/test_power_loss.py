@@ -16,6 +16,7 @@ from sharelite.common.errors import Damaged, NotFound
 from sharelite.common.model import Mutation, Outcome
 from sharelite.storage.project_databases import ProjectDatabases
 from sharelite.sync.log import project_log as logs
+from tests.support.lanes import long_except, seeds
 from tests.support.pipeline_internals import PipelineInternals
 from tests.support.recording_disk import DiskFiles, DiskState, Step, files_after_power_loss, write_files
 from tests.support.write_pipelines import (
@@ -77,7 +78,7 @@ class Workload:
         return client.mutation(upsert("note", key, text=f"t{rng.randint(0, 999)}", size=rng.randint(0, 100)))
 
 
-@pytest.fixture(scope="module", params=[pytest.param(0, marks=pytest.mark.quick), 1, 2])
+@pytest.fixture(scope="module", params=[pytest.param(0, marks=pytest.mark.quick), *long_except([1, 2])])
 def workload(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Workload:
     return Workload(tmp_path_factory.mktemp("workload"), request.param)
 
@@ -107,7 +108,7 @@ def _assert_intact(folder: Path, pipeline: Any) -> None:
     assert pipeline.row_digest == row_digest(folder)
 
 
-@pytest.mark.parametrize("part", [0, *[pytest.param(part, marks=pytest.mark.long) for part in range(1, 20)]])
+@pytest.mark.parametrize("part", seeds(1, 20))
 def test_a_power_loss_loses_no_acknowledged_mutation(workload: Workload, part: int, tmp_path: Path) -> None:  # L1
     rng = random.Random(part)
     remains = DiskState()

@@ -18,7 +18,7 @@ from tests.support.server_process import RunningServer
 WRITERS = 4
 
 
-@pytest.mark.parametrize("rounds", [10, pytest.param(500, marks=pytest.mark.long)])
+@pytest.mark.parametrize("rounds", [4, pytest.param(500, marks=pytest.mark.long)])
 def test_killing_the_server_under_load_neither_loses_nor_duplicates_a_mutation(tmp_path: Path, rounds: int) -> None:
     with RunningServer(tmp_path / "data") as server:
         project = server.create("under fire", CONTRACT)

@@ -17,6 +17,7 @@ from sharelite.storage.snapshots.manifest import CHUNK, Snapshot, SnapshotName
 from sharelite.storage.snapshots.snapshot_retention import IN_USE_SECONDS, SnapshotAge, retired
 from sharelite.storage.snapshots.snapshot_store import ManifestCache, Snapshots
 from tests.support.faulty_disk import FaultyFiles, Steps
+from tests.support.lanes import seeds
 from tests.support.recording_disk import DiskFiles, files_after_power_loss, write_files
 from tests.support.write_pipelines import Client, put
 from tests.unit.storage.test_snapshots import PublishingProject, finish, hash_of, open_snapshot, publishing_project
@@ -129,7 +130,7 @@ def test_publishing_a_snapshot_recovers_from_a_full_disk(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [0, *[pytest.param(n, marks=pytest.mark.long) for n in range(1, 40)]])
+@pytest.mark.parametrize("seed", seeds(1, 40))
 def test_a_power_loss_at_any_moment_leaves_only_intact_snapshots(tmp_path: Path, seed: int) -> None:  # I4
     """Every published snapshot is intact, and the next one equals a snapshot that hashes everything."""
     rng = random.Random(seed)

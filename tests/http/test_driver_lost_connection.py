@@ -13,6 +13,7 @@ import pytest
 from sharelite.dbapi import Connection, IntegrityError, OperationalError, connect
 from tests.support.driver_internals import cut_connection, lose_next_response
 from tests.support.in_process_cluster import in_process_cluster
+from tests.support.lanes import long_except
 from tests.support.server_thread import TIMEOUT, ServerThread
 
 INSERT = "INSERT INTO note(id, text) VALUES (?, ?)"
@@ -59,7 +60,7 @@ def bob(urls: Urls) -> Iterator[Connection]:
     connection.close()
 
 
-@pytest.mark.parametrize("step", STEPS)
+@pytest.mark.parametrize("step", long_except(STEPS, "begin", "write", "many", "commit"))
 @pytest.mark.parametrize("where", [cut_connection, lose_next_response])
 def test_a_transaction_is_atomic_if_the_connection_is_lost_at_any_step(
     ann: Connection, bob: Connection, step: str, where: Callable[[Connection], None]

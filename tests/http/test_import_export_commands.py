@@ -87,6 +87,7 @@ def test_imported_rows_are_numbered_and_exported_for_excel(server: ServerThread,
     assert (tmp_path / "out.csv").read_bytes() == "\ufeffid,a,b\r\n6,'=1+1,-2000\r\n".encode()
 
 
+@pytest.mark.long
 def test_checking_a_long_document_shows_progress(server: ServerThread, tmp_path: Path) -> None:
     server.http.post("/v1/projects", json={"name": "long", "contract": NOTES}).raise_for_status()
     file = tmp_path / "long.ndjson"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import random
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -13,6 +12,7 @@ from click.testing import CliRunner
 
 from sharelite.__main__ import sharelite
 from tests.support.http_project import HttpProject, error
+from tests.support.lanes import seeds
 from tests.support.server_thread import ServerThread
 from tests.unit.project.test_reused_names import SWAP
 
@@ -248,7 +248,7 @@ def step(rng: random.Random, plan: HttpProject) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(40 if os.environ.get("SHARELITE_LONG") else 12))
+@pytest.mark.parametrize("seed", seeds(4, 40))
 def test_merging_in_both_directions_gives_equal_rows(
     server: ServerThread, plan: HttpProject, seed: int
 ) -> None:  # H9, H10, H11, H12

@@ -9,6 +9,7 @@ import pytest
 
 from sharelite.app import create_app
 from tests.conftest import LONG
+from tests.support.lanes import seeds
 from tests.support.random_scope_edits import (
     DOCUMENT,
     RemoteProject,
@@ -19,7 +20,7 @@ from tests.support.random_scope_edits import (
 )
 from tests.support.server_thread import ServerThread
 
-SEEDS = range(20 if LONG else 2)
+SEEDS = seeds(2, 20)
 PUSHES = 200 if LONG else 60
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import copy
 import json
-import os
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -15,6 +14,7 @@ from sharelite.api.websocket import project_room
 from sharelite.config import MIB, Limits
 from sharelite.project import scope_passes
 from tests.support.building_site import MARKER, MEMBERS, OWNER, ROWS, SITE, create_site
+from tests.support.lanes import seeds
 from tests.support.scoped_sockets import check_convergence, load_scope, open_scope
 from tests.support.server_thread import LiveSocket, ServerThread
 from tests.support.tenants import Caller, login
@@ -63,7 +63,7 @@ def next_commit(socket: LiveSocket) -> dict[str, Any]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(30 if os.environ.get("SHARELITE_LONG") else 1))
+@pytest.mark.parametrize("seed", seeds(1, 30))
 def test_file_and_feed_give_the_rows_of_the_scope(server: ServerThread, seed: int) -> None:  # P34
     check_convergence([server], seed, steps=60)
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
+import pytest
+
 from sharelite.backup.backup_parts import open_part
 from sharelite.config import BackupPolicy
 from sharelite.shards.shard_table import table_to_toml
@@ -30,6 +32,7 @@ def replace_by_restored_server(shards: MovingShards, number: int, backup: Path) 
     shards.start(number)
 
 
+@pytest.mark.long
 def test_a_project_that_moved_between_clusters_is_restored_with_its_history(tmp_path: Path) -> None:  # K32
     backup = tmp_path / "backup"
     with moving_shards(tmp_path, clusters=(0, 1), backup=str(backup), backup_policy=FAST_BACKUP) as shards:

@@ -12,12 +12,12 @@ from sharelite.common.errors import NotProcessed
 from sharelite.common.model import Edit, Mutation, Operation
 from sharelite.service.services import Services
 from sharelite.shards.slot_moves import ReceiveSlots
+from tests.support.lanes import long_except
 from tests.support.moving_shards import ALONE, STEPS, MovingShards, held_at, moving_shards
 from tests.support.waiting import wait_for
 
 #: The other steps leave the same durable state as one of these, or a shorter way to go.
 MAIN_STEPS = ("copied ahead", "slots given up", "projects installed", "deleting the former copy")
-ALL_STEPS = [pytest.param(step, marks=() if step in MAIN_STEPS else pytest.mark.long) for step in STEPS]
 
 
 @pytest.fixture(scope="module")
@@ -43,7 +43,7 @@ def notes_on(shards: MovingShards, number: int, node: str, project: str) -> list
     return [id for (id,) in answer.json()["results"][0]["rows"]]
 
 
-@pytest.mark.parametrize("name", ALL_STEPS)
+@pytest.mark.parametrize("name", long_except(STEPS, *MAIN_STEPS))
 def test_a_move_continues_after_both_servers_have_restarted(servers: MovingShards, name: str) -> None:  # K30
     workspace, slot = servers.workspace()
     with servers.editing(servers.project(workspace)):
@@ -61,7 +61,7 @@ def test_a_move_continues_after_both_servers_have_restarted(servers: MovingShard
     assert (servers.state(0, slot), servers.state(1, slot)) == ("left", "owned")
 
 
-@pytest.mark.parametrize("name", ALL_STEPS)
+@pytest.mark.parametrize("name", long_except(STEPS, "slots given up"))
 def test_a_move_continues_when_both_clusters_have_new_leaders(clusters: MovingShards, name: str) -> None:  # K30
     workspace, slot = clusters.workspace()
     project = clusters.project(workspace)

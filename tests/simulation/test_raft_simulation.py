@@ -11,6 +11,7 @@ import pytest
 from sharelite.cluster.raft.message_guard import Message, MessageGuard, merge_acks
 from sharelite.cluster.raft.raft_node import RaftNode
 from tests.simulation.raft_simulation import DRIFT, Plan, Violation, WatchedJournal, World
+from tests.support.lanes import long_except
 
 pytestmark = pytest.mark.slow
 
@@ -25,7 +26,7 @@ def quiet() -> Iterator[None]:
     logging.disable(logging.NOTSET)
 
 
-@pytest.mark.parametrize("part", [pytest.param(0, marks=pytest.mark.quick), *range(1, PARTS)])
+@pytest.mark.parametrize("part", [pytest.param(0, marks=pytest.mark.quick), *long_except(range(1, PARTS))])
 def test_simulated_faults_lose_no_acknowledged_entry(part: int) -> None:  # K1
     acked = crashes = 0
     for seed in range(part * SEEDS // PARTS, (part + 1) * SEEDS // PARTS):
@@ -160,6 +161,7 @@ def test_the_simulation_detects_excessive_clock_drift() -> None:  # K7
     assert "while the lease" in first_violation(RaftNode, drift=0.7, **{**CALM, "cut": 1.0, "load": 1.0})
 
 
+@pytest.mark.long
 def test_the_simulation_detects_a_journal_that_loses_its_vote() -> None:
     assert first_violation(RaftNode, ForgetsVotes)
 

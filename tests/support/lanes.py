@@ -1,9 +1,9 @@
-"""Finds the expensive resources that a test uses. They decide whether `make test` runs it; see tests/README.md."""
+"""Assigns tests to lanes: by the expensive resources that they use, and by their parameters; see tests/README.md."""
 
 from __future__ import annotations
 
 import inspect
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from functools import cache
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
@@ -29,6 +29,17 @@ def resources_of(item: pytest.Function) -> set[str]:
     fixtures = [each.func for definitions in item._fixtureinfo.name2fixturedefs.values() for each in definitions]
     parameters = item.callspec.params.values() if hasattr(item, "callspec") else ()
     return {resource for start in _code_among([item.function, *fixtures, *parameters]) for resource in _reach(start)}
+
+
+def long_except(cases: Collection[object], *usual: object) -> list[Any]:
+    """Parameters of a test: the `usual` cases for every run, and the others for the long lane."""
+    assert all(case in cases for case in usual)
+    return [pytest.param(case, marks=() if case in usual else pytest.mark.long) for case in cases]
+
+
+def seeds(usual: int, total: int, first: int = 0) -> list[Any]:
+    """Parameters of a random test: `usual` seeds for every run, and the rest of `total` for the long lane."""
+    return long_except(range(first, first + total), *range(first, first + usual))
 
 
 @cache

@@ -18,6 +18,7 @@ from sharelite.pipeline.schema_change import SchemaChange
 from sharelite.pipeline.write_pipeline import WritePipeline
 from sharelite.project.open_pipeline import create_translation
 from sharelite.sync.mutations import change_capture
+from tests.support.lanes import seeds
 from tests.support.write_pipelines import databases, row_digest, run_batch
 
 TABLES = (
@@ -225,14 +226,8 @@ def play(pair: Pair, seed: int, rounds: int = 60) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", seeds(15, 2000))
 def test_replaying_the_log_gives_the_same_rows_as_sql(pair: Pair, seed: int) -> None:  # M1
-    play(pair, seed)
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("seed", range(1000, 3000))
-def test_replaying_the_log_gives_the_same_rows_in_many_more_cases(pair: Pair, seed: int) -> None:  # M1
     play(pair, seed)
 
 

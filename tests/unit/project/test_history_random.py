@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import copy
-import os
 from collections.abc import Container, Sequence
 from pathlib import Path
 from random import Random
@@ -23,12 +22,13 @@ from sharelite.schema.tables.table_ddl import create_steps
 from sharelite.sync.log.schema_steps import run_steps
 from sharelite.sync.stored_tables import read_tables
 from tests.support.contract_files import insert
+from tests.support.lanes import seeds
 from tests.support.write_pipelines import SCENE, Client, delete, put
 from tests.unit.project.test_project import open_project
 
 pytestmark = pytest.mark.slow
 
-SEEDS = range(200) if os.environ.get("SHARELITE_LONG") else range(3)
+SEEDS = seeds(1, 100)
 STEPS = 25
 FIRST = Contract.parse(SCENE).hash
 #: Rows by table and key, without NULLs.

@@ -20,6 +20,7 @@ from sharelite.project.sql.project_sql import StatementRejected
 from sharelite.schema.contract import Contract
 from sharelite.sync.history.row_history import row_commits
 from tests.support.contract_files import database, rows
+from tests.support.lanes import seeds
 from tests.support.write_pipelines import Client, put
 from tests.unit.project.test_project import open_project
 from tests.unit.schema.test_renames import ID, SCHEMA, TXT, contract, table, text, was
@@ -204,7 +205,7 @@ class Product:
         return found
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", seeds(1, 4))
 @pytest.mark.parametrize("skips", [False, True], ids=["every version", "skipped versions"])
 def test_values_stay_with_their_property_through_random_renames(
     tmp_path: Path, seed: int, skips: bool

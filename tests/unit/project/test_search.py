@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
 import re
 import time
 from collections.abc import AsyncIterator, Iterator, Sequence
@@ -32,12 +31,13 @@ from sharelite.schema.contract import Contract
 from sharelite.schema.tables.tokenizer import BLOCK_BYTES, register_tokenizer
 from sharelite.sync.history.changed_rows import changed_keys
 from tests.support.in_process_workers import workers_on
+from tests.support.lanes import seeds
 from tests.support.pipeline_internals import PipelineInternals
 from tests.support.write_pipelines import EPOCH, Client, databases, delete, new_pipeline, publisher, put
 
 TEXT = {"type": "string"}
 NUMBER = {"type": "number"}
-SEEDS = range(200) if os.environ.get("SHARELITE_LONG") else range(3)
+SEEDS = seeds(2, 100)
 Files = dict[Path, bytes]
 NUMBERS = [0, 1, 2.5, -3, 0.1, 16777217, 1e300, -1e300]
 WORDS = "oak elm ash oaken elmwood fir pine pin rank Ähre".split()

@@ -19,6 +19,7 @@ from sharelite.project.text.shared_text_process import MAX_COMPACTED, compact
 from sharelite.project.text.text_diff import replacements
 from sharelite.schema.contract import Contract
 from sharelite.sync.text.yjs_update import MAX_DEPTH
+from tests.support.lanes import seeds
 
 EMPTY = StoredText(None, "", False, ())
 RICH = EMPTY._replace(is_rich=True)
@@ -49,7 +50,7 @@ def typed(doc: Doc[Any], at: int, letters: str, deleted: int = 0) -> bytes:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", seeds(8, 20))
 def test_rows_in_any_order_give_the_typed_text_and_stay_few(seed: int) -> None:  # Y2
     rng = random.Random(seed)
     stored = EMPTY

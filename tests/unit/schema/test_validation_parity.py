@@ -13,10 +13,8 @@ import pytest
 from sharelite.schema.validation.json_schema import SchemaValidator
 from sharelite.schema.validation.pattern_matching import read_pattern
 from sharelite.schema.validation.patterns import PatternRejected
-from tests.conftest import LONG
 
 SCRIPT = Path(__file__).with_name("validation.mjs")
-ROUNDS = 50_000 if LONG else 3_000
 ATOMS = [
     *["a", "B", "é", "😀", "5", "_", "-", " ", ".", "(a|5)", "(?:a|é)", "(B)", "(?<name>a)", "|"],
     *[r"\d", r"\D", r"\w", r"\W", r"\s", r"\S", r"\.", r"\/", r"\n", r"\0", r"\x41", r"\u00e9", r"\u{1F600}"],
@@ -42,10 +40,11 @@ def differences(cases: list[tuple[dict[str, Any], Any]]) -> list[tuple[dict[str,
     return [(schema, value, ours) for (schema, value), ours, theirs in pairs if ours != theirs]
 
 
-def test_patterns_match_the_same_texts() -> None:  # C5
+@pytest.mark.parametrize("rounds", [3_000, pytest.param(50_000, marks=pytest.mark.long)])
+def test_patterns_match_the_same_texts(rounds: int) -> None:  # C5
     random = Random(1)
     cases: list[tuple[dict[str, Any], Any]] = []
-    while len(cases) < ROUNDS:
+    while len(cases) < rounds:
         inner = "".join(random.choice(ATOMS) + random.choice(REPEATS) for _ in range(random.randint(1, 4)))
         pattern = random.choice(["{}", "^{}$", "^(?:{})$", "{}$", "^{}", "(?i){}"]).format(inner)
         try:

@@ -32,6 +32,7 @@ from sharelite.storage.snapshots.wal_overlay import WalOverlay
 from sharelite.sync import wire_format
 from sharelite.sync.log.apply_changes import DatabaseWriter, Mismatch, create_position_table
 from sharelite.sync.log.project_log import ProjectLog, published_snapshots
+from tests.support.lanes import seeds
 from tests.support.recording_disk import Disk, Step, files_after_power_loss, write_files
 from tests.support.write_pipelines import (
     EPOCH,
@@ -426,7 +427,7 @@ def random_history(folder: Path, rng: random.Random) -> dict[int, str]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [*range(6), *[pytest.param(n, marks=pytest.mark.long) for n in range(6, 200)]])
+@pytest.mark.parametrize("seed", seeds(3, 200))
 def test_replicas_with_the_same_entries_have_identical_files(tmp_path: Path, seed: int) -> None:
     """The replicas group entries differently into transactions, and differ in checkpoints, restarts, kills and power
     losses. The leader also performs dry runs."""

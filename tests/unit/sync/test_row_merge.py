@@ -16,6 +16,7 @@ from sharelite.sync.history.database_diff import StoredRows, changes_back_to
 from sharelite.sync.history.row_merge import MergeResult, Prefer, merge_changes
 from sharelite.sync.log.apply_changes import ChangeWriter
 from tests.support.contract_files import database
+from tests.support.lanes import seeds
 
 TEXT = {"type": "string"}
 
@@ -187,7 +188,7 @@ def random_edit(random: Random) -> str:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(150))
+@pytest.mark.parametrize("seed", seeds(50, 150))
 def test_a_random_merge_is_consistent_and_the_same_in_both_directions(seed: int) -> None:  # H9, H10, H11
     random = Random(seed)
     preferred, other = ([random_edit(random) for _ in range(random.randint(1, 5))] for _ in SIDES)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import copy
 import json
 import math
-import os
 import random
 from collections.abc import Iterator
 from contextlib import closing
@@ -40,9 +39,10 @@ from tests.support.changing_site import (
     random_statements,
     read_rows,
 )
+from tests.support.lanes import seeds
 from tests.support.write_pipelines import databases, new_pipeline, run_batch
 
-SEEDS = range(100) if os.environ.get("SHARELITE_LONG") else range(2)
+SEEDS = seeds(2, 100)
 CONTRACT = Contract.parse(CHANGING_SITE)
 MEMORY = 1 << 30
 GUEST = guest("gus")
