@@ -12,7 +12,7 @@ from msgspec import UNSET, Meta, Struct, UnsetType
 from starlette.responses import Response
 
 from ....common.errors import BadRequest, CursorGone, Restoring, ShareliteError
-from ....common.model import Unreverted
+from ....common.model import Moves, Unreverted
 from ....service.feed_access import CommitReader
 from ....service.permissions import ProjectAction
 from ....sync.history.row_history import CommitSummary
@@ -63,10 +63,14 @@ class PushResult(Struct, omit_defaults=True):
 
 
 class LoggedCommit(CommitSummary, frozen=True, kw_only=True):
-    """A commit. `changes`: `[op, table, key, new values, old values]` for each row."""
+    """A commit. `changes`: `[op, table, key, new values, old values]` for each row. `moves`: for each moved row, the
+    indexes of its delete and its insert. `skipped` and `unreverted`: as in the result of its push."""
 
     id: tuple[str, int] | None = None
     changes: list[list[Any]]
+    moves: Moves = ()
+    skipped: tuple[int, ...] = ()
+    unreverted: tuple[Unreverted, ...] = ()
 
 
 class CommitPage(Struct):
