@@ -149,6 +149,7 @@ class Edit(Struct, frozen=True):
     reverts: tuple[MutationRange, ...] = ()
     step: UndoStep | None = None
     #: Updates that run last, where cells differ. They keep an undo from counting the effect of a stored trigger twice.
+    #: Their rows must still exist then.
     final: tuple[Operation, ...] = ()
 
 

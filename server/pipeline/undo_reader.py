@@ -119,9 +119,13 @@ class UndoReader:
                 if size > MAX_SEARCHED_BYTES:
                     return None
                 commit = decode_commit(encoded.json)
-                if commit.by == SERVER_USER if commit.id is None else commit.id.client in own:
+                is_own = commit.by == SERVER_USER if commit.id is None else commit.id.client in own
+                if is_own and not commit.moves:
                     continue
-                for change in self._translated(commit, []).changes:
+                commit = self._translated(commit, [])
+                for (moved, key), former in former_keys_of(commit.changes, commit.moves).items():
+                    edited.update((moved, key, name) for _, name in columns if (moved, former, name) in edited)
+                for change in () if is_own else commit.changes:
                     if change.table in texts:
                         table, column = texts[change.table]
                         edited.add((table.name, change.key[:-1], column.name))

@@ -343,6 +343,7 @@ class DryRun:
             self._connection.execute("ROLLBACK TO mutation")
             self._connection.execute("RELEASE mutation")
             self._seq = start
+            self._batch_bytes = bytes_before
             return ExecutionResult(rejection=rejection if is_current else under_older_contract(rejection))
         self._connection.execute("RELEASE mutation")
         self._changed_in_batch |= {(change.table, change.key) for change in changes}

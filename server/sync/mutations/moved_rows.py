@@ -24,11 +24,11 @@ def find_moves(changes: Sequence[Change], former_keys: FormerKeys) -> Moves:
     def has_net_change(op: str, name: tuple[str, Key]) -> bool:
         return name in first and changes[first[name]].op == changes[last[name]].op == op
 
-    return tuple(
-        (first[table, former], last[table, key])
-        for (table, key), former in former_keys.items()
-        if has_net_change("d", (table, former)) and has_net_change("i", (table, key))
-    )
+    moves: dict[int, int] = {}
+    for (table, key), former in former_keys.items():
+        if has_net_change("d", (table, former)) and has_net_change("i", (table, key)):
+            moves.setdefault(first[table, former], last[table, key])  # a new row can take the key and leave it too
+    return tuple(moves.items())
 
 
 def former_keys_of(changes: Sequence[Change], moves: Moves) -> FormerKeys:

@@ -7,7 +7,7 @@ from typing import Any
 
 import apsw
 
-from ...common.errors import Rejected
+from ...common.errors import MAX_ERRORS, Rejected
 from ...common.model import Edit, Expectation, Key, Operation, Row, ValidationError, Value
 from ...common.sql_syntax import quoted
 from ...common.sqlite_errors import constraint_code
@@ -63,6 +63,7 @@ class RowOperations:
                 if len(remaining) == len(before) == len(collided):
                     raise remaining[0][1]
             collided = remaining
+        self._require_rows(edit.final)
         for operation in edit.final:
             self._update_differing(operation)
             collect_changes()
@@ -100,13 +101,13 @@ class RowOperations:
         """Run one operation. Returns False if the row to update does not exist. Raises Rejected."""
         table = self.table(operation.table)
         key = table.rules.store_key(operation.key)
-        if operation.op == "d":
-            if table.singleton:
-                raise _rejection("invalid", operation, "a singleton cannot be deleted")
-            self._connection.execute(row_sql.delete(table.name, table.key), key)
-            return True
-        new_key, row = stored_values(table, key, operation)
         try:
+            if operation.op == "d":
+                if table.singleton:
+                    raise _rejection("invalid", operation, "a singleton cannot be deleted")
+                self._connection.execute(row_sql.delete(table.name, table.key), key)
+                return True
+            new_key, row = stored_values(table, key, operation)
             if operation.op == "m":
                 return self._move(table, key, new_key, row)
             if operation.op == "u" or table.singleton:
@@ -131,6 +132,16 @@ class RowOperations:
             return self.read(table, key, ()) is not None
         self._connection.execute(row_sql.update(table.name, table.key, tuple(row)), (*row.values(), *key))
         return bool(self._connection.changes())
+
+    def _require_rows(self, restored: Iterable[Operation]) -> None:
+        why = "the undo would delete a row that it restores, through a reference or a stored trigger"
+        errors = [
+            ValidationError(why, each.table, encode_key(each.key))
+            for each in restored
+            if not self._connection.execute(row_sql.select(each.table, self.table(each.table).key, ()), each.key).get
+        ]
+        if errors:
+            raise Rejected("reference", why, tuple(errors[:MAX_ERRORS]))
 
     def _update_differing(self, operation: Operation) -> None:
         table = self.table(operation.table)

@@ -68,6 +68,8 @@ class UndoPlan:
         #: The keys to which rows return. Those that are `_carried` follow their parent.
         self._moves: dict[RowName, Key] = {}
         self._carried: dict[RowName, Key] = {}
+        #: For each restored row, the missing rows that it refers to and that are restored too.
+        self._targets = defaultdict[RowName, list[RowName]](list)
         #: Inserts that wait until another row of the step has left their key, or that of their parent.
         self._late: set[RowName] = set()
         self._plan_existing_rows()
@@ -87,7 +89,7 @@ class UndoPlan:
         removals.sort(key=lambda operation: -len(operation.key))
         operations = (
             *filter(self._has_text, typing),
-            *(Operation(insert, *name, cells) for name, cells in self._inserts.items() if name not in self._late),
+            *(Operation(insert, *name, self._inserts[name]) for name in self._early_inserts()),
             *(Operation("u", *name, cells) for name, cells in self._updates.items() if name not in self._moves),
             *removals,
             *(Operation("i", *name, cells) for name, cells in self._inserts.items() if name in self._late),
@@ -112,6 +114,18 @@ class UndoPlan:
         if not self._visible.hides:
             return rejection
         return Rejection(rejection.code, HIDDEN_STEP if rejection.code == "forbidden" else "the edit cannot be undone")
+
+    def _early_inserts(self) -> Iterator[RowName]:
+        """Rows follow those that they refer to, whose stored triggers may insert them and would fail on a duplicate."""
+        unseen = self._inserts.keys() - self._late
+        stack = [(name, False) for name in reversed(self._inserts)]
+        while stack:
+            name, is_ready = stack.pop()
+            if is_ready:
+                yield name
+            elif name in unseen:
+                unseen.remove(name)
+                stack += [(name, True), *((target, False) for target in self._targets.get(name, ()))]
 
     def _plan_existing_rows(self) -> None:
         kept = [row for row in self._step.rows if row.old is not None and row.new is not None]
@@ -207,7 +221,11 @@ class UndoPlan:
                 target = (link.table, link.target, cells_of(row, link.columns))
                 if None in target[2] or not self._sets_reference(name, link) or self._visible.has(*target):
                     continue
-                (dependents[providers[target]] if target in providers else dangling).append((name, link))
+                if target in providers:
+                    dependents[providers[target]].append((name, link))
+                    self._targets[name].append(providers[target])
+                else:
+                    dangling.append((name, link))
         for name, link in dangling:  # the list grows during the loop
             if self._leave_reference(name, link):
                 dangling += dependents.pop(name, ())
@@ -271,7 +289,7 @@ class UndoPlan:
             if row.new is None and (cells := self._inserts.get((row.table, row.former_key))) is not None:
                 nulls = [name for name in self._visible.columns(table) if not table.columns[name].has_time_default]
                 yield Operation("u", row.table, row.former_key, dict.fromkeys(nulls) | cells)
-            elif cells := self._updates.get((row.table, row.key)):
+            elif (cells := self._updates.get((row.table, row.key), {})) or (row.table, row.key) in self._moves:
                 yield Operation("u", *self._final_name((row.table, row.key)), cells)
 
     def _has_text(self, operation: Operation) -> bool:

@@ -245,7 +245,7 @@ def test_stored_triggers_can_neither_write_nor_quote_hidden_data(create: Callabl
     updates = [{"storey": "S2"}, {"storey": "S3"}, {"code": "W"}, {"status": "built"}]
     codes = [site.rejection(["u", "element", ["wall"], each]).code for each in updates]
     assert codes == ["forbidden", "exists", "forbidden", "invalid"]
-    assert site.rejection(["d", "element", ["roof"]]).code == "failed"
+    assert site.rejection(["d", "element", ["roof"]]).code == "invalid"
 
 
 def test_a_trigger_cannot_be_pointed_at_a_hidden_row_for_a_moment(create: Callable[[Change], Site]) -> None:  # P32

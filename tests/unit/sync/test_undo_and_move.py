@@ -109,6 +109,11 @@ def upgrade(pipeline: WritePipeline, document: dict[str, Any]) -> None:
     pipeline.change_schema(schema_change(new, planned.steps, planned.to_check, names), "cy")
 
 
+def add_triggers(pipeline: WritePipeline, **bodies: str) -> None:
+    triggers = {name: f'CREATE TRIGGER "{name}" {body}' for name, body in bodies.items()}
+    upgrade(pipeline, HOUSE | {"x-sql": {"triggers": triggers}})
+
+
 def checks(folder: Path) -> list[Any]:
     return rows(folder, f'SELECT "_parent.id", id, name, secret_fee FROM "{CHECKS}"')
 
@@ -204,6 +209,68 @@ def test_undo_follows_an_upgrade_and_reports_what_no_longer_fits(ann: Editor, tm
     assert checks(tmp_path) == [("north", "fire", None, "secret 500")]
 
 
+def test_undo_restores_a_row_whose_trigger_inserts_a_referring_row(ann: Editor, tmp_path: Path) -> None:  # M19
+    add_triggers(ann.pipeline, added="AFTER INSERT ON wall BEGIN INSERT INTO comment(id, wall) VALUES (1, NEW.id); END")
+    ann.do(["i", "wall", ["new"], {}])
+    before = row_digest(tmp_path)
+    ann.do(["d", "wall", ["new"]])
+    assert (ann.undo().unreverted, row_digest(tmp_path)) == ((), before)
+
+
+def test_undo_leaves_a_row_that_a_trigger_refuses_to_delete(ann: Editor) -> None:  # M20
+    add_triggers(ann.pipeline, kept="BEFORE DELETE ON comment BEGIN SELECT RAISE(ABORT, 'comments stay'); END")
+    ann.do(["u", "wall", ["north"], {"name": "Ann's"}], ["i", "comment", ["renamed"], {}])
+    outcome = ann.undo()
+    assert (outcome.kind, outcome.unreverted) == ("committed", (Unreverted("rejected", "comment", ["renamed"]),))
+
+
+def test_undo_does_not_let_a_trigger_delete_a_row_that_it_restores(ann: Editor, tmp_path: Path) -> None:  # M20
+    add_triggers(
+        ann.pipeline,
+        added="AFTER INSERT ON wall BEGIN UPDATE layer SET walls=walls+1; END",
+        removed="AFTER DELETE ON wall BEGIN UPDATE layer SET walls=walls-1; DELETE FROM layer WHERE walls=0; END",
+    )
+    ann.do(["i", "wall", ["first"], {}])
+    before = row_digest(tmp_path)
+    ann.do(["i", "wall", ["second"], {}])
+    ann.undo()
+    assert row_digest(tmp_path) == before
+
+
+def test_undo_moves_no_row_into_a_list_that_it_deletes(ann: Editor, bob: Editor, tmp_path: Path) -> None:  # M20
+    ann.do(["i", "wall", ["new"], {}])
+    bob.do([*MOVE[:3], {"_parent.id": "new"}])
+    ann.do(["m", CHECKS, ["new", "fire"], {"_parent.id": "south"}])
+
+    assert ann.undo(2).unreverted == (Unreverted("rejected", CHECKS, ["south", "fire"]),)
+    assert checks(tmp_path) == [("south", "fire", None, "secret 500")]
+
+
+def test_undo_keeps_a_new_row_that_others_typed_in_before_it_moved(ann: Editor, bob: Editor) -> None:  # M20
+    document = copy.deepcopy(HOUSE)
+    wall = document["properties"]["wall"]["items"]["properties"]
+    wall["checks"]["items"]["properties"]["notes"] = wall["notes"]
+    upgrade(ann.pipeline, document)
+    ann.do(["i", CHECKS, ["north", "new"], {"_order": "a1"}])
+    ann.do(["m", CHECKS, ["north", "new"], {"_parent.id": "south"}])
+    bob.do(["i", f"{CHECKS}.notes._updates", ["south", "new", "typed"], {"data": {"$b": "AAA="}}])
+    ann.undo()
+
+    assert ann.push(reverts=[[ann.client, 1, 1]]).unreverted == (Unreverted("changed", CHECKS, ["north", "new"]),)
+
+
+def test_the_failed_attempts_of_an_undo_do_not_count_towards_its_size(ann: Editor, bob: Editor) -> None:
+    walls = [str(number) for number in range(17)]
+    bob.do(["u", "wall", ["north"], {"name": "x" * (4 << 20)}], *(["i", "wall", [wall], {}] for wall in walls))
+    ann.do(DELETE)
+    deletes_unknown_letter = {"data": {"$b": "AAEHAQAB"}}
+    typing = [["i", NOTES, [wall, "undone"], deletes_unknown_letter] for wall in walls]
+
+    outcome = ann.push(*typing, reverts=[[ann.client, 1, 1]])
+
+    assert (outcome.kind, len(outcome.unreverted)) == ("committed", len(walls))
+
+
 def test_undo_counts_the_effects_of_triggers_once(ann: Editor, tmp_path: Path) -> None:  # M19
     added = f"""CREATE TRIGGER "added" AFTER INSERT ON wall BEGIN UPDATE layer SET walls=walls+1 WHERE id=NEW.layer;
         INSERT INTO "{CHECKS}"("_parent.id", id, _order, name) VALUES (NEW.id, 'fire', 'a0', 'automatic'); END"""
@@ -275,6 +342,15 @@ def test_a_move_cannot_reach_or_delete_what_is_hidden(ann: Editor) -> None:  # P
     assert code(ann.push([*MOVE[:3], {"_parent.id": "secret-vault"}])) == "reference"
     assert code(ann.push([*MOVE[:3], {"_parent.id": "nowhere"}])) == "reference"
     assert code(ann.push(MOVE, ["d", "wall", ["south"]])) == "forbidden"
+
+
+@pytest.mark.parametrize("role", ["editor", "contractor"])
+def test_two_rows_can_leave_the_same_key_in_one_mutation(ann: Editor, role: str, tmp_path: Path) -> None:  # M23
+    ann.role = role
+    ann.do(["i", "wall", ["east"], {"team": "a"}])
+    before = row_digest(tmp_path)
+    ann.do(MOVE, ["i", CHECKS, ["north", "fire"], {"_order": "a0"}], [*MOVE[:3], {"_parent.id": "east"}])
+    assert (ann.undo().unreverted, row_digest(tmp_path)) == ((), before)
 
 
 def random_change(chance: random.Random, folder: Path) -> list[Any]:
