@@ -42,6 +42,12 @@ export class ServerProcess {
     return this;
   }
 
+  /** Changes a limit. Call it before `start`. */
+  withLimit(name: string, value: number): this {
+    this.extraArgs.push('--limit', `${name}=${value}`);
+    return this;
+  }
+
   /** A token for a server `withLogin`. */
   token(sub: string, claims: object = {}): string {
     const content = [
@@ -104,14 +110,15 @@ export class ServerProcess {
     return ((await this.request('POST', '/projects', { name, contract })) as { id: string }).id;
   }
 
-  /** Sends a request below `/v1`. Throws on an error response. */
+  /** Sends a request below `/v1` as an administrator. Throws on an error response. */
   async request(method: string, path: string, body?: unknown): Promise<unknown> {
-    const init =
-      body === undefined ? {} : { body: JSON.stringify(body), headers: { 'Content-Type': 'application/json' } };
-    const response = await fetch(`${this.url}/v1${path}`, { method, ...init });
+    const headers = new Headers(body === undefined ? {} : { 'Content-Type': 'application/json' });
+    if (this.extraArgs.includes('--keys'))
+      headers.set('Authorization', `Bearer ${this.token('admin', { admin: true })}`);
+    const response = await fetch(`${this.url}/v1${path}`, { method, headers, body: JSON.stringify(body) });
     const text = await response.text();
     if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${text}`);
-    return JSON.parse(text) as unknown;
+    return JSON.parse(text || 'null') as unknown;
   }
 
   /** The server's current rows. */
