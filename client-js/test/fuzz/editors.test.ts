@@ -2,6 +2,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { findDivergence, checkUndoRedo, findOverwrite, play, step } from './editors.js';
+import { findBrokenLaws } from './history-laws.js';
 
 const HISTORIES = Number(process.env['FUZZ_HISTORIES'] ?? 40);
 // Fixed seeds in normal runs; the long run tries new ones.
@@ -20,6 +21,7 @@ it(
           expect(await checkUndoRedo(scenario)).toBe(undefined);
           expect(await findDivergence(scenario)).toBe(undefined);
           expect(findOverwrite(scenario, scenario.server.history)).toBe(undefined);
+          expect(findBrokenLaws(scenario.editors, scenario.server.history)).toEqual([]);
         } finally {
           scenario.close();
         }

@@ -47,6 +47,8 @@ export interface Editor {
   drafts: Draft[];
   /** Ids of the mutations made by undo or redo. */
   undos: Set<string>;
+  /** The changes of all other mutations, as the page made them. */
+  edits: Change[];
   /** Other users' values that this editor has overwritten with a normal edit; a redo may do so again. */
   replaced: Set<unknown>;
 }
@@ -67,13 +69,15 @@ export function createEditor(store: Store, stats: Scenario['stats']): Editor {
     undo: createUndoManager(store, { captureTimeout: Infinity }),
     drafts: [],
     undos: new Set(),
+    edits: [],
     replaced: new Set(),
   };
   editor.undo.subscribe((late) => (stats.late += late.length));
   store.on('rejected', () => stats.rejected++);
   pluginHost(store).onWritten(({ id: [client, counter], origin, changes }) => {
-    if (origin === 'undo') editor.undos.add(`${client} ${counter}`);
-    else for (const change of changes) Object.values(change[4] ?? {}).forEach((value) => editor.replaced.add(value));
+    if (origin === 'undo') return void editor.undos.add(`${client} ${counter}`);
+    editor.edits.push(...changes);
+    for (const change of changes) Object.values(change[4] ?? {}).forEach((value) => editor.replaced.add(value));
   });
   return editor;
 }

@@ -13,6 +13,7 @@ import {
   type Scenario,
 } from '../fuzz/editors.js';
 import { FlakyNetwork } from '../fuzz/flaky-network.js';
+import { findBrokenLaws } from '../fuzz/history-laws.js';
 import { Random } from '../fuzz/random.js';
 import type { ServerProcess } from '../fuzz/server-process.js';
 import { digestOf, until } from '../helpers.js';
@@ -114,7 +115,8 @@ export class LiveScenario implements Scenario {
       return 'a client id has changed';
     // A reload would hide the divergence that this test looks for.
     if (this.network.downloads !== this.editors.length) return `${this.network.downloads} files loaded`;
-    return findOverwrite(this, await this.commits());
+    const history = await this.commits();
+    return findOverwrite(this, history) ?? findBrokenLaws(this.editors, history)[0];
   }
 
   close(): void {
