@@ -6,7 +6,7 @@ import type { Change } from '../../src/core/core-types.js';
 import type { Editor, ReceivedCommit } from './editors.js';
 
 /** The numbers among some values, each with its row: `note/x/points/p 17`. */
-function numbersAt(path: string, values: object | null): string[] {
+function numbersAt(path: string, values: object | null | undefined): string[] {
   return Object.values(values ?? {}).flatMap((value) => (typeof value === 'number' ? [`${path} ${value}`] : []));
 }
 

@@ -7,10 +7,15 @@ import type { Facts } from './facts.js';
 export interface Action {
   /** What the author wants, without cascades. */
   means: Facts;
+  /** Whether it also applies to a row that a colleague has inserted meanwhile. */
+  merges?: boolean;
   start(store: Store, undo: UndoManager): unknown;
   /** Ends a gesture with the draft that `start` has opened. The disturbance may arrive in between. */
   finish?(draft: Draft): void;
 }
+
+/** With a name, it survives closing the page. */
+const openDraft = (store: Store): Draft => store.draft([], { name: 'gesture' });
 
 const transaction = (means: Facts, edit: (t: Transaction, store: Store) => unknown): Action => ({
   means,
@@ -18,7 +23,7 @@ const transaction = (means: Facts, edit: (t: Transaction, store: Store) => unkno
 });
 const savedDraft = (means: Facts, edit: (t: Transaction, store: Store) => unknown): Action => ({
   means,
-  start: (store) => store.draft().transact((t) => void edit(t, store)),
+  start: (store) => openDraft(store).transact((t) => void edit(t, store)),
   finish: (draft) => draft.save(),
 });
 
@@ -53,6 +58,11 @@ export const ACTIONS: Record<string, Action> = {
     (t) =>
       t.insert('element', { id: 'stair', rank: 'a4', storey: 1, name: 'annName', area: 7, checks: [{ id: 'rail' }] }),
   ),
+  upsert: {
+    means: { stair: 'element', 'stair.rank': 'a4', 'stair.storey': 1, 'stair.name': 'annName' },
+    merges: true,
+    start: (store) => store.upsert('element/stair', { rank: 'a4', storey: 1, name: 'annName' }),
+  },
   'insert a child': transaction({ damp: 'wall', 'damp.label': 'annLabel' }, (t) =>
     t.insert('element/wall/checks', { id: 'damp', label: 'annLabel' }),
   ),
@@ -80,7 +90,7 @@ export const ACTIONS: Record<string, Action> = {
   }),
   drag: {
     means: { 'wall.color': 'annEnd' },
-    start: (store) => store.draft('element/wall').set('element/wall', { color: 'annStart' }),
+    start: (store) => openDraft(store).set('element/wall', { color: 'annStart' }),
     finish: (draft) => {
       draft.set('element/wall', { color: 'annEnd' });
       draft.save();
@@ -105,13 +115,20 @@ export const ACTIONS: Record<string, Action> = {
     means: { 'wall.story.annWord': 1 },
     start: (store) => type(store, 'element/wall/story', 'annWord'),
   },
+  'erase a word': {
+    means: { 'wall.report.looks': undefined },
+    start: (store) => {
+      const text = openText(store, 'element/wall/report');
+      text.set(text.value.replace('looks ', ''));
+    },
+  },
   'type in a child': {
     means: { 'fire.remark.annWord': 1 },
     start: (store) => type(store, 'element/wall/checks/fire/remark', 'annWord'),
   },
   'type in a draft': {
     means: { 'wall.report.annWord': 1 },
-    start: (store) => type(store, 'element/wall/report', 'annWord', store.draft()),
+    start: (store) => type(store, 'element/wall/report', 'annWord', openDraft(store)),
     finish: (draft) => draft.save(),
   },
   'attach a file': {

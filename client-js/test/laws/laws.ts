@@ -6,6 +6,7 @@ import { applyChange, differences, isRow, pick, propertyOf, rowOf, targetOf, typ
 
 export interface Evidence {
   means: Facts;
+  merges: boolean | undefined;
   ending: keyof typeof ENDINGS;
   mayRefuse: Disturbance['mayRefuse'];
   /** The server's rows before the edit. */
@@ -95,7 +96,7 @@ export function findViolations(evidence: Evidence): string[] {
 }
 
 /** Nothing comes between the edit and its undo, so only the edit can meet a conflict. */
-function disturbanceFirst({ means, start, disturbed, dropped, mayRefuse }: Evidence): Model {
+function disturbanceFirst({ means, merges, start, disturbed, dropped, mayRefuse }: Evidence): Model {
   const isBlocked = (row: string): boolean =>
     Object.keys(disturbed).some((fact) => propertyOf(fact) === 'blocks' && disturbed[fact] === row);
   const hasConflict = (fact: string): boolean =>
@@ -104,7 +105,7 @@ function disturbanceFirst({ means, start, disturbed, dropped, mayRefuse }: Evide
     isBlocked(fact);
   return {
     reference: disturbed,
-    edited: applyChange(disturbed, applicable(means, start, disturbed)),
+    edited: applyChange(disturbed, merges ? means : applicable(means, start, disturbed)),
     mayRefuseEdit: mayRefuse === 'anything' || Object.keys(means).some(hasConflict),
     mayRefuseUndo: mayRefuse !== undefined,
   };

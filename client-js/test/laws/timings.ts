@@ -55,6 +55,19 @@ export const TIMINGS: Record<string, Timing> = {
       trial.undoAndRedo();
     },
   },
+  'overtaken, page closed': {
+    device: true,
+    async play(trial) {
+      trial.network.holdPushes();
+      await trial.edit(async () => {
+        await trial.disturb();
+        await trial.catchUp();
+        await trial.closeWindow();
+        await trial.openWindow();
+      });
+      trial.undoAndRedo();
+    },
+  },
   'overtaken, answer lost': {
     async play(trial) {
       trial.network.holdPushes();

@@ -40,6 +40,8 @@ interface AuthorWindow {
   store: Store;
   undo: UndoManager;
   previews: SharedDrafts;
+  /** Releases its locks on the device. */
+  kill(): void;
 }
 
 export class Trial {
@@ -103,7 +105,7 @@ export class Trial {
     const loaded = this.author.status.scope === undefined ? end : await this.readNewStore();
     const isFileMissing = await this.isFileMissing();
     const retried = listed.length > 0 ? await this.retry() : end;
-    const plan = { means: action.means, ending, mayRefuse: disturbance.mayRefuse };
+    const plan = { means: action.means, merges: action.merges, ending, mayRefuse: disturbance.mayRefuse };
     return { ...plan, ...this.seen, start, end, listed, shown, loaded, isFileMissing, retried };
   }
 
@@ -118,10 +120,11 @@ export class Trial {
     const { store, undo } = this.windows[0]!;
     const { start, finish } = this.combination.action;
     await start(store, undo);
-    const [draft] = store.drafts;
     await meanwhile?.();
-    noteRefusal(this.seen.thrown, () => finish?.(draft!));
-    if (draft?.open) draft.cancel();
+    const [draft] = this.author.drafts;
+    if (draft === undefined) return;
+    noteRefusal(this.seen.thrown, () => finish?.(draft));
+    if (draft.open) draft.cancel();
   }
 
   undoAndRedo(): void {
@@ -164,14 +167,15 @@ export class Trial {
   async openWindow(only?: OpenOptions['only']): Promise<void> {
     const { device = false } = this.combination.timing;
     const { platform } = this.network;
+    const window = this.device.window(platform.socket);
     const store = await openStoreOn(
       { ...login(this.server, this.colleague.project, 'ann'), device, only },
-      { ...platform, ...(device && this.device.window(platform.socket)) },
+      { ...platform, ...(device && window) },
     );
     watchTexts(store);
     const undo = createUndoManager(store, { captureTimeout: Infinity });
     undo.subscribe((late) => this.seen.undoReports.push(...late.map(({ path, reason }) => `${path}: ${reason}`)));
-    this.windows.push({ store, undo, previews: showDrafts(store) });
+    this.windows.push({ store, undo, previews: showDrafts(store), kill: window.kill });
   }
 
   async switchWindow(): Promise<void> {
@@ -180,11 +184,12 @@ export class Trial {
   }
 
   async closeWindow(): Promise<void> {
-    const { store, undo, previews } = this.windows.shift()!;
+    const { store, undo, previews, kill } = this.windows.shift()!;
     previews.stop();
     undo.close();
     store.close();
     await waitForIdle();
+    kill();
   }
 
   // The steps of disturbances.
