@@ -190,9 +190,11 @@ export class FakeDevice {
     }
     lock.held = true;
     held.add(lock);
-    const result = await callback({});
-    if (held.delete(lock)) this.release(lock);
-    return result;
+    try {
+      return await callback({});
+    } finally {
+      if (held.delete(lock)) this.release(lock);
+    }
   }
 
   private release(lock: Lock): void {
