@@ -113,6 +113,8 @@ export class CoreDraft {
 
   add(edited: EditResult): void {
     for (const change of edited.changes) {
+      // A cascade happens again whenever the draft is applied, to the rows that have the reference then.
+      if (edited.cascades?.has(change) && this.net.intent(change) === undefined) continue;
       this.net.add(change);
       this.addBase(change);
     }
@@ -180,7 +182,7 @@ export class CoreDraft {
    * Restores the edits that apply again. Returns true if failed ones were split into more parts, which should then be
    * tried.
    */
-  retried(errors: ReadonlyMap<Operation, Error>, effects: readonly Change[], moves: readonly Move[]): boolean {
+  retried(errors: ReadonlyMap<Operation, Error>, edited: EditResult): boolean {
     const applied = this.unapplied.filter(({ operation }) => !errors.has(operation));
     this.unapplied = this.unapplied.flatMap(({ operation, base }) => {
       const error = errors.get(operation);
@@ -191,7 +193,7 @@ export class CoreDraft {
         base: part[0] === 'u' ? pick(base, Object.keys(part[3])) : base,
       }));
     });
-    if (applied.length > 0) this.add({ changes: net(effects), touched: touch(new Map(), effects), moves });
+    if (applied.length > 0) this.add(edited);
     for (const { operation, base } of applied) {
       const known = this.bases.get(idOf(operation));
       if (known === undefined) continue;

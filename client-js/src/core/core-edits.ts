@@ -5,6 +5,7 @@
 import { Capture } from '../capture/capture.js';
 import type { Value } from '../api.js';
 import type { Cell, Db } from '../engine/types.js';
+import { findCascades } from './cascades.js';
 import { CannotApply, toCannotApply } from './core-errors.js';
 import { guardStatement } from './guard.js';
 import { checkMoves } from './moves.js';
@@ -13,7 +14,7 @@ import { type Failure, Operations } from './operations.js';
 import { References } from './references.js';
 import { difference, readRow, areConsistent } from './core-rows.js';
 import { touch } from './touched.js';
-import type { Change, Check, EditResult, Move, Operation, Row, TableInfo, Upsert, Writer } from './core-types.js';
+import type { Change, Check, EditResult, Move, Operation, Row, TableInfo, Writer } from './core-types.js';
 
 export class Edits {
   readonly capture: Capture;
@@ -27,11 +28,11 @@ export class Edits {
   /** Whether all references are deferred by the schema, so that no pragma is needed after BEGIN. */
   readonly deferred: boolean;
   private ranSql = false;
-  private upserts: Upsert[] = [];
+  private applied: Operation[] = [];
   private readonly writer: Writer = {
     apply: (operation) => {
       this.operations.apply(operation);
-      if (operation[0] === 's') this.upserts.push(operation);
+      this.applied.push(operation);
     },
     applyAll: (operations) => this.applyAll(operations),
     sql: (sql, params) => this.sql(sql, params),
@@ -51,7 +52,7 @@ export class Edits {
   /** If it throws, the caller rolls the savepoint back. */
   run(fn: (writer: Writer) => void, check?: Check): EditResult {
     this.ranSql = false;
-    this.upserts = [];
+    this.applied = [];
     this.operations.moves = [];
     fn(this.writer);
     const captured = this.verified(this.capture.drain());
@@ -59,7 +60,10 @@ export class Edits {
     this.references.check(changes);
     const { moves } = this.operations;
     checkMoves(changes, moves);
-    const edited = { changes, touched: touch(new Map(), captured), upserts: this.upserts, moves };
+    const upserts = this.applied.filter((operation) => operation[0] === 's');
+    // Change capture cannot tell which rows a statement has named.
+    const cascades = findCascades(changes, this.ranSql ? [] : this.applied, this.tables);
+    const edited = { changes, touched: touch(new Map(), captured), upserts, moves, cascades };
     check?.(edited);
     return edited;
   }
@@ -91,7 +95,7 @@ export class Edits {
     if (failed) this.db.run('ROLLBACK TO several');
     this.db.run('RELEASE several');
     if (failed) throw failed.error;
-    for (const operation of operations) if (operation[0] === 's') this.upserts.push(operation);
+    for (const operation of operations) this.applied.push(operation);
   }
 
   private sql(sql: string, params?: readonly Cell[]): Value[][] {

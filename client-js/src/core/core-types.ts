@@ -84,6 +84,8 @@ export interface EditResult {
   upserts?: readonly Upsert[];
   /** One for each row that the edit has moved, including those of nested lists. `changes` has their effects. */
   moves?: readonly Move[];
+  /** Those of `changes` that only follow from a delete, through references. */
+  cascades?: ReadonlySet<Change>;
 }
 
 /** The result of a rebase. */

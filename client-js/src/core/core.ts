@@ -178,16 +178,21 @@ export class Core {
   /** Edits a draft. Drafts that were opened later are above it. */
   editDraft(id: DraftId, fn: (writer: Writer) => void, check?: Check): EditResult {
     const draft = this.stack.draft(id);
-    return this.stack.below(this.stack.indexOf(id) + 1, () => {
+    const index = this.stack.indexOf(id);
+    let restoresRow = false;
+    const outcome = this.stack.below(index + 1, () => {
       const edited = this.stack.attempt(fn, (result) => {
         const moves = [...draft.moves, ...(result.moves ?? [])];
         if (moves.length > 0) checkMoves(net([...draft.net.changes(), ...result.changes]), moves);
         check?.(result);
       });
+      restoresRow = edited.changes.some((change) => draft.net.intent(change)?.[0] === 'd');
       draft.add(edited);
       if (draft.unapplied.length > 0) this.stack.afterEdit(draft, edited);
       return edited;
     });
+    // Applying the draft again takes back the cascades of a delete that it no longer has.
+    return restoresRow ? this.stack.below(index, () => outcome) : outcome;
   }
 
   /** The draft's content and state. Only the core may change it. */

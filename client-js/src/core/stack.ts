@@ -7,6 +7,7 @@ import type { Db } from '../engine/types.js';
 import { Backlog, type Pending } from './backlog.js';
 import { splitFailure, CoreDraft } from './core-draft.js';
 import { Edits } from './core-edits.js';
+import { findCascades } from './cascades.js';
 import { CannotApply } from './core-errors.js';
 import { readRow } from './core-rows.js';
 import { net } from './net-changes.js';
@@ -249,9 +250,13 @@ export class Stack {
   /** Applies the unapplied edits that fit again. */
   private retry(draft: CoreDraft): void {
     if (draft.unapplied.length === 0) return;
-    const { failures, effects, moves } = this.reapplyDrafted(draft.unapplied.map(({ operation }) => operation));
-    if (draft.retried(new Map(failures.map(({ operation, error }) => [operation, error])), effects, moves))
-      this.retry(draft);
+    const operations = draft.unapplied.map(({ operation }) => operation);
+    const { failures, effects, moves } = this.reapplyDrafted(operations);
+    const errors = new Map(failures.map(({ operation, error }) => [operation, error]));
+    const applied = operations.filter((operation) => !errors.has(operation));
+    const changes = net(effects);
+    const cascades = findCascades(changes, applied, this.tables);
+    if (draft.retried(errors, { changes, touched: touch(new Map(), effects), moves, cascades })) this.retry(draft);
   }
 
   /** Runs `action` at `index` without one of the drafts above. If it fails, the draft is restored. */

@@ -92,7 +92,8 @@ export class WritePath {
     const undo = isDraft ? undefined : request.undo;
     const validateAndEncode: Check = (result) => {
       this.validate(result);
-      operations = withUpserts(withMoves(result.changes, result.moves), result.upserts);
+      const meant = result.changes.filter((change) => !result.cascades?.has(change));
+      operations = withUpserts(withMoves(meant, result.moves), result.upserts);
       if (operations.length > 0 || options.expect?.length || undo)
         body = textOf({ ...pushBody(contract.stamp, operations, core.tables, options, selection), undo });
     };

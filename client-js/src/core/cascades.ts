@@ -1,0 +1,28 @@
+/**
+ * The effects of `onDelete` are not sent. The server finds them in its own rows, where another user may have changed a
+ * reference meanwhile.
+ */
+import { idOf } from './net-changes.js';
+import type { Change, Operation, TableInfo } from './core-types.js';
+
+/** The net changes that references have caused: the operations name neither their rows nor a parent of these. */
+export function findCascades(
+  changes: readonly Change[],
+  operations: readonly Operation[],
+  tables: ReadonlyMap<string, TableInfo>,
+): Set<Change> {
+  const deletes = operations.filter(([op]) => op === 'd');
+  if (deletes.length === 0) return new Set();
+  // The server does not see the delete of a row that the edit has inserted again.
+  const kept = new Set(operations.filter(([op]) => op === 'i' || op === 's').map(idOf));
+  if (deletes.some((operation) => kept.has(idOf(operation)))) return new Set();
+  const named = new Set(operations.map(idOf));
+  const namedTables = [...new Set(operations.map(([, table]) => table))];
+  const isNamed = ([op, table, key]: Change): boolean =>
+    namedTables.some(
+      (name) =>
+        (table === name || (op === 'd' && table.startsWith(`${name}.`))) &&
+        named.has(idOf([op, name, key.slice(0, tables.get(name)!.key.length)])),
+    );
+  return new Set(changes.filter((change) => change[0] !== 'i' && !isNamed(change)));
+}
