@@ -8,10 +8,11 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Any, Literal
 
 import apsw
+from apsw.ext import query_info
 
 from ...common.errors import Rejected
 from ...common.model import (
@@ -26,6 +27,7 @@ from ...common.model import (
     UnrevertedReason,
     ValidationError,
 )
+from ...common.sql_syntax import quoted
 from ...schema.contract import Contract
 from ...schema.contract_table import ForeignKey, Table
 from ...schema.roles.row_filter import RowMatcher
@@ -72,10 +74,13 @@ class UndoPlan:
         self._targets = defaultdict[RowName, list[RowName]](list)
         #: Inserts that wait until another row of the step has left their key, or that of their parent.
         self._late: set[RowName] = set()
+        self._tables_with_left_rows: set[str] = set()
         self._plan_existing_rows()
         self._plan_inserts()
         self._leave_dangling()
         self._leave_referenced()
+        if contract.triggers:
+            self._leave_derived()
 
     def edit(self, typing: Iterable[Operation], has_triggers: bool) -> Edit:
         """`typing`: the updates that undo the step's edits of shared texts."""
@@ -272,6 +277,25 @@ class UndoPlan:
                 self._leave("referenced", name)
                 kept += targets[name]
 
+    def _leave_derived(self) -> None:
+        """A total cannot return to its old value while one of its rows stays. Its triggers count what is reverted."""
+        derived = {each for name in self._tables_with_left_rows for each in self._derived_from(self._tables[name])}
+        for name, cells in self._updates.items():
+            if columns := [column for column in cells if (name[0], column) in derived]:
+                self._leave("changed", name, columns)
+                for column in columns:
+                    del cells[column]
+
+    def _derived_from(self, table: Table) -> Iterator[tuple[str | None, str | None]]:
+        """The columns of other tables that the triggers of a table update. SQLite names them while it compiles."""
+        name = quoted(table.name)
+        cells = ", ".join(f"{quoted(column)}=NULL" for column in table.columns)
+        for statement in (f"INSERT INTO {name} DEFAULT VALUES", f"UPDATE {name} SET {cells}", f"DELETE FROM {name}"):
+            with suppress(apsw.SQLError):  # a trigger that does not compile has never written anything
+                for each in query_info(self._connection, statement, actions=True).actions or ():
+                    if each.trigger_or_view and each.action == apsw.SQLITE_UPDATE and each.table_name != table.name:
+                        yield each.table_name, each.column_name
+
     def _referrers(self, row: Row, links: Iterable[tuple[Table, ForeignKey]]) -> Iterator[RowName]:
         """The rows whose references to a row the plan does not change."""
         for table, link in links:
@@ -342,6 +366,7 @@ class UndoPlan:
     def _leave(self, reason: UnrevertedReason, name: RowName, columns: Iterable[str] = ()) -> None:
         if name[0] in self._texts:
             return
+        self._tables_with_left_rows.add(name[0])
         if self._visible.hides and self._read(name) is None:  # even its key may be hidden from the present role
             self._left.append(Unreverted(reason))
         else:

@@ -280,6 +280,18 @@ def test_undo_counts_the_effects_of_triggers_once(ann: Editor, tmp_path: Path) -
     assert (ann.undo().unreverted, row_digest(tmp_path)) == ((), before)
 
 
+def test_a_partial_undo_keeps_the_total_of_a_trigger_right(ann: Editor, bob: Editor, tmp_path: Path) -> None:  # M20
+    triggers = {
+        event: f'CREATE TRIGGER "{event}" AFTER {event} ON wall BEGIN UPDATE layer SET walls=walls+{amount}; END'
+        for event, amount in (("insert", 1), ("delete", -1))
+    }
+    upgrade(ann.pipeline, HOUSE | {"x-sql": {"triggers": triggers}})
+    ann.do(["i", "wall", ["east"], {}], ["i", "wall", ["west"], {}])
+    bob.do(["u", "wall", ["east"], {"name": "East"}])
+    assert ann.undo().kind == "committed"
+    assert rows(tmp_path, "SELECT walls FROM layer") == [(1,)]
+
+
 def test_a_user_cannot_undo_the_mutation_of_another(ann: Editor, bob: Editor) -> None:  # M21
     bob.do(DELETE)
     assert code(ann.push(reverts=[[bob.client, 1, 1]])) == "forbidden"
