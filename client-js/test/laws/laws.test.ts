@@ -23,7 +23,7 @@ vi.mock(import('@sqlite.org/sqlite-wasm'), async (importOriginal) => {
 });
 
 const { LAWS, LAWS_ONE_IN, SHARELITE_LONG } = process.env;
-const ONE_IN = Number(LAWS_ONE_IN ?? (LAWS || SHARELITE_LONG ? 1 : 100));
+const ONE_IN = Number(LAWS_ONE_IN ?? (LAWS || SHARELITE_LONG ? 1 : 250));
 
 /** Always in the sample, because each shows a fault that the design once had. */
 const REGRESSIONS = [
@@ -32,11 +32,14 @@ const REGRESSIONS = [
   'delete with cascades / undo / Bob edits the same properties / unsent, page closed',
   'delete with cascades / undo / the contract drops properties / unsent',
   'set a property / undo / Bob makes the same edit / unsent',
+  'insert a row / undo / Bob adds children / confirmed',
   // A mutation did not say what was meant.
   'move to another list / plain / Bob edits the same properties / unsent',
   'move to another list / plain / Ann is promoted / unsent',
   'drag / plain / Bob deletes the wall / overtaken',
   'delete a row / plain / rows leave the selection / unsent',
+  'delete with cascades / plain / Bob removes references / unsent',
+  'delete in a draft / plain / Bob removes references / overtaken, page closed',
   // Work ended neither saved nor listed, or both.
   'type plain text / plain / Ann gets another role / unsent',
   'type plain text / plain / rows leave the selection / unanswered',
