@@ -4,6 +4,7 @@ import type { Draft, Store, Tree, Transaction, UndoManager } from '../../src/api
 import { keyText } from '../../src/capture/wire.js';
 import type { Change } from '../../src/core/core-types.js';
 import { pluginHost } from '../../src/store/plugin-host.js';
+import { mutationOf } from '../../src/store/rejected.js';
 import { createUndoManager } from '../../src/undo/undo.js';
 import { ENGINES } from '../engines.js';
 import { FakeServer } from '../fake/server.js';
@@ -47,8 +48,10 @@ export interface Editor {
   drafts: Draft[];
   /** Ids of the mutations made by undo or redo. */
   undos: Set<string>;
-  /** The changes of all other mutations, as the page made them. */
-  edits: Change[];
+  /** The changes of all other mutations, as the page made them, by counter. */
+  edits: Map<number, Change[]>;
+  /** The counters of the mutations that were undone at some time. */
+  undone: Set<number>;
   /** Other users' values that this editor has overwritten with a normal edit; a redo may do so again. */
   replaced: Set<unknown>;
 }
@@ -69,14 +72,17 @@ export function createEditor(store: Store, stats: Scenario['stats']): Editor {
     undo: createUndoManager(store, { captureTimeout: Infinity }),
     drafts: [],
     undos: new Set(),
-    edits: [],
+    edits: new Map(),
+    undone: new Set(),
     replaced: new Set(),
   };
   editor.undo.subscribe((late) => (stats.late += late.length));
   store.on('rejected', () => stats.rejected++);
   pluginHost(store).onWritten(({ id: [client, counter], origin, changes }) => {
+    const { undo } = mutationOf(pluginHost(store).outbox.stored.at(-1)!.body);
+    for (const [, first, last] of undo?.reverts ?? []) for (let at = first; at <= last; at++) editor.undone.add(at);
     if (origin === 'undo') return void editor.undos.add(`${client} ${counter}`);
-    editor.edits.push(...changes);
+    editor.edits.set(counter, changes);
     for (const change of changes) Object.values(change[4] ?? {}).forEach((value) => editor.replaced.add(value));
   });
   return editor;

@@ -19,8 +19,10 @@ export function findBrokenLaws(editors: readonly Editor[], history: readonly Rec
   return editors.flatMap((editor, at) => [...check(editor, history)].map((text) => `editor ${at}, ${text}`));
 }
 
-function* check({ store, undos, edits }: Editor, history: readonly ReceivedCommit[]): Iterable<string> {
-  const sent = new Set(edits.flatMap(writtenBy));
+function* check({ store, undos, edits, undone }: Editor, history: readonly ReceivedCommit[]): Iterable<string> {
+  const sent = new Set([...edits.values()].flat().flatMap(writtenBy));
+  // Its undo replaces an edit, also one that the server then rejects (SPEC U8).
+  const replaced = new Set([...undone].flatMap((counter) => edits.get(counter) ?? []).flatMap(writtenBy));
   const saved = new Set<string>();
   const removed = new Set<string>();
   for (const { id, changes } of history) {
@@ -39,7 +41,8 @@ function* check({ store, undos, edits }: Editor, history: readonly ReceivedCommi
     .filter(({ id }) => !undos.has(id.replace('/', ' ')))
     .flatMap(({ changes }) => changes.flatMap(({ path, values }) => numbersAt(path, values)));
   for (const value of sent) {
-    if (!saved.has(value) && !listed.includes(value)) yield `law 2: ${value} is neither saved nor listed`;
+    if (!saved.has(value) && !listed.includes(value) && !replaced.has(value))
+      yield `law 2: ${value} is neither saved nor listed`;
     if (saved.has(value) && listed.includes(value)) yield `law 4: ${value} is saved and listed`;
   }
 }
