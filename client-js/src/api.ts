@@ -82,7 +82,7 @@ export type Outcome =
       kind: 'committed' | 'no_op';
       id: MutationId;
       version: number;
-      /** Rows that were not found: those of updates with `missing: 'skip'`, and of deletes in a scope. */
+      /** Rows that were not found: those of updates with `missing: 'skip'`, and of deletes in a scope or after a move. */
       skipped?: string[];
       /** What an undo or redo has left alone. */
       unreverted?: SkippedPath[];

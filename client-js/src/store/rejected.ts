@@ -60,7 +60,7 @@ export interface RejectedUpload {
 /** The reason for operations that the server has skipped. */
 export const ROW_GONE = {
   code: 'not_found',
-  message: 'the row was deleted or left your scope before this edit arrived',
+  message: 'the row was deleted, was moved or left your scope before this edit arrived',
 };
 /** A retry would replace a whole text, could apply an edit twice, or would write what an undo has only predicted. */
 const NEEDS_DECISION = ['text_reset', 'expired_id', 'version_gone', 'not_restored'];

@@ -40,6 +40,7 @@ const REGRESSIONS = [
   'delete a row / plain / rows leave the selection / unsent',
   'delete with cascades / plain / Bob removes references / unsent',
   'delete in a draft / plain / Bob removes references / overtaken, page closed',
+  'delete a child / plain / Bob moves the child / unsent',
   // Work ended neither saved nor listed, or both.
   'type plain text / plain / Ann gets another role / unsent',
   'type plain text / plain / rows leave the selection / unanswered',

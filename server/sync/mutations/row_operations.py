@@ -22,6 +22,8 @@ from . import row_sql
 TouchedSince = Callable[[str, Key, int], bool]
 #: An operation with its index in the push.
 NumberedOperation = tuple[int, Operation]
+#: The search for a moved row reads its whole table. Further deletes that miss are reported without one.
+MAX_SEARCHES = 3
 
 
 class RowOperations:
@@ -48,8 +50,8 @@ class RowOperations:
         self.former_keys = {}
         for expectation in edit.expect:
             self._check_expectation(expectation)
-        skipped: list[int] = []
-        numbered = zip(edit.indexes or range(len(edit.operations)), edit.operations, strict=True)
+        numbered = list(zip(edit.indexes or range(len(edit.operations)), edit.operations, strict=True))
+        skipped = [] if self.hides else self._deletes_of_moved_rows(numbered)
         collided = self._run_pass(numbered, edit.missing, skipped, collect_changes)
         while collided:
             remaining = self._run_pass([each for each, _ in collided], edit.missing, skipped, collect_changes)
@@ -67,7 +69,29 @@ class RowOperations:
         for operation in edit.final:
             self._update_differing(operation)
             collect_changes()
-        return sorted(skipped)
+        return sorted(set(skipped))
+
+    def _deletes_of_moved_rows(self, operations: list[NumberedOperation]) -> list[int]:
+        """The deletes whose row is not in its list, while another list has its key. It may have moved there."""
+        deleted = {(each.table, each.key) for _, each in operations if each.op == "d"}
+        if not deleted:
+            return []
+        added = {(each.table, each.key) for _, each in operations if each.op in ("i", "s")}
+        missed: list[int] = []
+        searches = 0
+        for index, operation in operations:
+            table = self.table(operation.table)
+            if operation.op != "d" or table.parent is None or (table.name, operation.key) in added:
+                continue
+            key = table.rules.store_key(operation.key)
+            split = len(table.parent_key)
+            if (table.parent, operation.key[:split]) in deleted or self.read(table, key, ()) is not None:
+                continue
+            searches += 1
+            search = row_sql.select(table.name, table.own_key, ()) + " LIMIT 1"
+            if searches > MAX_SEARCHES or self._connection.execute(search, key[split:]).fetchall():
+                missed.append(index)
+        return missed
 
     def _run_pass(
         self,
