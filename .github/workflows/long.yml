@@ -34,7 +34,7 @@ jobs:
     container:
       image: node:20-bookworm
       options: --init --privileged --shm-size 6g
-    timeout-minutes: 90
+    timeout-minutes: ${{ matrix.part == 'laws' && 360 || 90 }}
     steps:
       - uses: actions/checkout@v5
         with:
