@@ -85,10 +85,10 @@ export class Rejected implements RejectedEdits {
       return sent;
     }
     const operations = this.operationsOf(edit);
-    if (this.deletesUnloaded(operations))
+    if (this.deletesUnloaded(edit, operations))
       throw new StoreError(
         'not_found',
-        'the rows to delete are not loaded; they were deleted or are outside your scope',
+        'the rows to delete are not loaded; they were deleted or moved, or are outside your scope',
       );
     const sent =
       call === undefined
@@ -112,7 +112,7 @@ export class Rejected implements RejectedEdits {
           continue;
         }
         const operations = this.operationsOf(edit);
-        if (this.deletesUnloaded(operations)) continue;
+        if (this.deletesUnloaded(edit, operations)) continue;
         const part = writeValidPart(this.host.loaded, operations, (apply) => this.write(edit, apply));
         if (part === undefined) continue;
         sent.push(part.sent);
@@ -252,11 +252,12 @@ export class Rejected implements RejectedEdits {
   }
 
   /** Such a retry would change nothing here, and so look as if it had succeeded. */
-  private deletesUnloaded(operations: readonly Operation[]): boolean {
+  private deletesUnloaded({ reason }: RejectedEdit, operations: readonly Operation[]): boolean {
     const { core, scope } = this.host.loaded;
     const misses = ([op, table, key]: Operation): boolean =>
       op === 'd' && core.rowBelowDrafts(table, key) === undefined;
-    return scope.signature !== undefined && operations.length > 0 && operations.every(misses);
+    const mayLiveOn = scope.signature !== undefined || reason.code === ROW_GONE.code;
+    return mayLiveOn && operations.length > 0 && operations.every(misses);
   }
 
   private write(

@@ -96,6 +96,16 @@ it('does not revive a row that a colleague deletes during its move (U9, E5)', as
   expect(ann.rejected.list).toMatchObject([{ changes: [{ change: 'moved', path: NORTH, values: { note: 'moved' } }] }]);
 });
 
+it('lists a delete that misses a row which a colleague has moved (E10)', async () => {
+  const { page, ann, bob } = await setUp('missed');
+  await page.disconnect();
+  const { confirmed } = ann.transact((t) => t.delete(NORTH));
+  await page.connect((await bob.transact((t) => moveSouth(bob, t)).confirmed).version);
+  await confirmed;
+  expect(ann.rejected.list).toMatchObject([{ changes: [{ change: 'deleted', path: NORTH }] }]);
+  expect(() => ann.rejected.retry(ann.rejected.list[0]!.id)).toThrow('deleted or moved');
+});
+
 it('refuses to give the key of a moved row to another row in the same edit (S4)', async () => {
   const { ann } = await setUp('reuse');
   const edit = (t: Transaction): void => {

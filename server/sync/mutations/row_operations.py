@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable
 from typing import Any
 
@@ -22,8 +23,8 @@ from . import row_sql
 TouchedSince = Callable[[str, Key, int], bool]
 #: An operation with its index in the push.
 NumberedOperation = tuple[int, Operation]
-#: The search for a moved row reads its whole table. Further deletes that miss are reported without one.
-MAX_SEARCHES = 3
+#: The search for moved rows has no index. In a table with this many rows, every missing row counts as moved.
+MAX_SEARCHED = 50_000
 
 
 class RowOperations:
@@ -51,7 +52,7 @@ class RowOperations:
         for expectation in edit.expect:
             self._check_expectation(expectation)
         numbered = list(zip(edit.indexes or range(len(edit.operations)), edit.operations, strict=True))
-        skipped = [] if self.hides else self._deletes_of_moved_rows(numbered)
+        skipped = self._deletes_of_moved_rows(numbered)
         collided = self._run_pass(numbered, edit.missing, skipped, collect_changes)
         while collided:
             remaining = self._run_pass([each for each, _ in collided], edit.missing, skipped, collect_changes)
@@ -77,8 +78,7 @@ class RowOperations:
         if not deleted:
             return []
         added = {(each.table, each.key) for _, each in operations if each.op in ("i", "s")}
-        missed: list[int] = []
-        searches = 0
+        missed = defaultdict[Table, list[tuple[int, Key]]](list)
         for index, operation in operations:
             table = self.table(operation.table)
             if operation.op != "d" or table.parent is None or (table.name, operation.key) in added:
@@ -87,11 +87,17 @@ class RowOperations:
             split = len(table.parent_key)
             if (table.parent, operation.key[:split]) in deleted or self.read(table, key, ()) is not None:
                 continue
-            searches += 1
-            search = row_sql.select(table.name, table.own_key, ()) + " LIMIT 1"
-            if searches > MAX_SEARCHES or self._connection.execute(search, key[split:]).fetchall():
-                missed.append(index)
-        return missed
+            missed[table].append((index, key[split:]))
+        moved: list[int] = []
+        for table in filter(self._can_read_all, missed):
+            sql = f"SELECT {row_sql.column_list(table.own_key)} FROM main.{quoted(table.name)} LIMIT {MAX_SEARCHED}"
+            found = self._connection.execute(sql).fetchall()
+            elsewhere = set(found)
+            moved += [index for index, own in missed[table] if own in elsewhere or len(found) == MAX_SEARCHED]
+        return moved
+
+    def _can_read_all(self, table: Table) -> bool:
+        return True
 
     def _run_pass(
         self,

@@ -172,6 +172,9 @@ class ScopeCheck(RowOperations):
     def read(self, table: Table, key: Key, columns: Columns) -> tuple[Value, ...] | None:
         return None if self._is_unreachable(table, key) else super().read(table, key, columns)
 
+    def _can_read_all(self, table: Table) -> bool:
+        return self.scope.tables[table.name].readable.is_everything
+
     def _is_unreachable(self, table: Table, key: Key) -> bool:
         """Step 1 has not seen the rows that a move has brought here, and they may be hidden."""
         return (table.name, key) in self._outside or (self.hides and (table.name, key) in self.former_keys)

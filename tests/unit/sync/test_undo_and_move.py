@@ -365,6 +365,16 @@ def test_two_rows_can_leave_the_same_key_in_one_mutation(ann: Editor, role: str,
     assert (ann.undo().unreverted, row_digest(tmp_path)) == ((), before)
 
 
+@pytest.mark.parametrize("role", ["editor", "contractor"])
+def test_a_delete_that_misses_a_moved_row_is_listed(ann: Editor, bob: Editor, role: str) -> None:  # M24
+    document = copy.deepcopy(HOUSE)
+    document["x-access"]["contractor"]["wall"]["read"] = True
+    upgrade(ann.pipeline, document)
+    ann.role = role
+    bob.do(MOVE)
+    assert ann.push(*(["d", CHECKS, ["north", id]] for id in (*"abcd", "fire"))).skipped == (4,)
+
+
 def random_change(chance: random.Random, folder: Path) -> list[Any]:
     """Keys come from a small set, so that rows take each other's places."""
     keys = {"wall": ["id"], CHECKS: ["_parent.id", "id"], PHOTOS: ["_parent._parent.id", "_parent.id", "id"]}
