@@ -26,7 +26,7 @@ export interface MoveTarget<P = Registered, K extends string = string> {
   at?: number;
   /**
    * A nested list of another row (`layer/l2/items`). The rows move there with their nested lists and keep their own
-   * keys. They also keep what other users change meanwhile, and values that the role hides.
+   * keys. They also keep values that the role hides, and the changes of other users that reach the server first.
    */
   list?: PathOf<P, K>;
   /** In a tree: path of the new parent row; null moves the rows to the top level. */
@@ -44,7 +44,7 @@ interface Sibling {
 /**
  * Moves rows of one list in the given order and returns their paths, which change if they move to another row's list.
  * Call it in a transaction of the store or of a draft. The transaction fails if the move would create a cycle in a
- * tree. With `missing: 'skip'`, rows that another user has deleted are skipped.
+ * tree. With `missing: 'skip'`, the server skips rows that another user has deleted meanwhile.
  */
 export function move<P, K extends string>(
   store: Store<P>,
@@ -137,7 +137,7 @@ class Mover {
     if (anchor === undefined) return Math.min(Math.max(at ?? siblings.length, 0), siblings.length);
     const key = keyText(this.row(anchor).key);
     const found = siblings.findIndex((sibling) => keyText(sibling.key) === key);
-    if (found < 0) throw invalid(`${anchor} is not in the target list`);
+    if (found < 0) throw invalid(`${anchor} is not in the target list; choose another list with list, under or among`);
     return before === undefined ? found + 1 : found;
   }
 
