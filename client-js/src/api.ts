@@ -153,7 +153,10 @@ export type RuleTest =
 /** How to send a mutation. */
 export interface WriteOptions {
   tag?: Tag;
-  /** What to do with updates of rows that another user has deleted. Default `reject`. */
+  /**
+   * What the server does with updates and moves of rows that another user has deleted or moved. Default `reject`. With
+   * `skip`, it applies the rest. A write to a row that is already missing in this store throws in both cases.
+   */
   missing?: 'reject' | 'skip';
   expect?: Expectation[];
 }
@@ -187,6 +190,7 @@ export interface Transaction<P = Registered> {
   /**
    * Like `set` for a row, but creates the row if it does not exist. If another user creates it first, the server merges
    * these properties into their row. In a draft, a new row is an insert, which is listed in `lost` in that case.
+   * If the store already has the row, this is an update, which does not bring it back after another user's delete.
    */
   upsert<K extends string>(path: PathOf<P, K>, value: RowInputAt<P, K>): void;
   /** Inserts a row with its nested lists and returns its path. The key is taken from the value. */
@@ -225,7 +229,7 @@ export interface LostEdit {
   /** undefined if the edit inserted or deleted the row at the path. */
   value: Tree | undefined;
   /**
-   * `not_found`: the row was deleted or has left the scope.
+   * `not_found`: the row was deleted, was moved to another list or has left the scope.
    * `exists`: another row with its key was inserted. Otherwise the code that the
    * server would reject it with.
    */
@@ -298,7 +302,8 @@ export interface SkippedPath {
   /** Empty for places that the server does not name, because the role may not see them or they are too many. */
   path: string;
   /**
-   * `changed`: it was written again since. `not_found`: its row was deleted. `exists`: a row with the same key exists again.
+   * `changed`: it was written again since. `not_found`: its row, or one that it would refer to, was deleted or moved.
+   * `exists`: a row with the same key exists again.
    * `referenced`: rows of other users refer to it. `unknown`: the contract no longer has it. `rejected`: the contract or the
    * server does not allow the change.
    */
@@ -372,6 +377,7 @@ export interface RejectedEdit {
   tag?: string;
   /**
    * What the edit would have changed in each row. `values` has properties by name, nested ones with dots: `icon.size`.
+   * A moved row has its old path, and the key of its new parent in `values`: `_parent.id`.
    */
   changes: {
     change: 'inserted' | 'updated' | 'moved' | 'deleted';
@@ -430,10 +436,14 @@ export interface RejectedEdits<P = Registered> {
   /**
    * Retries these edits, by default all, oldest first and as far as they are still valid. Invalid values and rows stay
    * in the list, and so do the deletes of their edit. It leaves out what needs a decision: calls, uploads, texts that
-   * were reset, and edits that may have been saved (`expired_id`).
+   * were reset, edits that may have been saved (`expired_id`), and what an undo has only predicted (`not_restored`,
+   * `version_gone`).
    */
   retryValid(ids?: readonly string[]): Sent[];
-  /** Opens the edit as a draft. Parts that no longer apply are in its `lost`. */
+  /**
+   * Moves the edit from the list into a draft. Parts that no longer apply are in its `lost`, and return to the list when
+   * you save. Cancelling the draft discards the edit.
+   */
   edit(id: string, options?: DraftOptions): Draft<P>;
   /** Removes the edit from the list. For an upload, this discards its files. */
   drop(id: string): void;
