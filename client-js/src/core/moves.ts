@@ -2,11 +2,12 @@
  * Moves of rows to another parent's list. Change capture sees a delete and an insert. Sending those would replace the
  * server's row by this page's copy, so they are turned back into a move.
  */
+import type { Expectation } from '../api.js';
 import { keyText, row } from '../capture/wire.js';
 import { CannotApply } from './core-errors.js';
 import { difference } from './core-rows.js';
 import { idOf } from './net-changes.js';
-import type { Change, Key, Move, Row } from './core-types.js';
+import type { Change, Key, Move, Operation, Row } from './core-types.js';
 
 /** The cells of a move that name the new parent, in the order of the key. */
 export function parentOf([, , , now]: Move): Row {
@@ -48,6 +49,33 @@ export function checkMoves(changes: readonly Change[], moves: readonly Move[]): 
       throw new CannotApply('exists', `${table} ${keyText(key)}: ${problem}`, table, key);
     }
   }
+}
+
+/**
+ * The preconditions of an edit that deletes rows which pending moves have emptied. If the server rejects such a move,
+ * the delete must not take the row along.
+ */
+export function expectMovedOut(
+  changes: readonly Change[],
+  pending: readonly { operations: readonly Operation[] }[],
+): Expectation[] {
+  const deletes = changes.filter(([op]) => op === 'd');
+  if (deletes.length === 0) return [];
+  const deleted = new Set(deletes.map(idOf));
+  const keyLengths = [...new Map(deletes.map(([, table, key]) => [table, key.length]))];
+  const expect: Expectation[] = [];
+  for (const { operations } of pending)
+    for (const operation of operations) {
+      if (operation[0] !== 'm' || deleted.has(idOf(operation))) continue;
+      const [, table, key] = operation;
+      if (
+        keyLengths.some(
+          ([name, length]) => table.startsWith(`${name}.`) && deleted.has(idOf(['d', name, key.slice(0, length)])),
+        )
+      )
+        expect.push({ kind: 'absent', table, key });
+    }
+  return expect;
 }
 
 /** Replaces the delete and the insert of each moved row in net changes. `moves` includes the rows of their lists. */

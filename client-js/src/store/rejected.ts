@@ -163,6 +163,7 @@ export class Rejected implements RejectedEdits {
 
   /** Lists a mutation of an outbox. A keystroke is listed together with the rest of its `series`, which builds on it. */
   addPush(push: StoredPush, reason: Rejection, series?: TypingSeries): void {
+    if (push.undo && wasSkipped(mutationOf(push.body))) return;
     const typed = series?.latest.typed;
     if (series === undefined || typed === undefined)
       return this.add(mutationOf(push.body), reason, idOf(push.id), push.typed);
@@ -302,6 +303,11 @@ export class Rejected implements RejectedEdits {
 /** Whether it is an undo that the server can still take from its log. */
 function isRevertible({ mutation, reason }: RejectedEdit): boolean {
   return mutation.undo !== undefined && reason.code !== 'version_gone';
+}
+
+/** Whether the page has told the user at once that an undo does nothing. With a selection, it cannot know. */
+function wasSkipped({ changes, only }: Mutation): boolean {
+  return changes?.length === 0 && only === undefined;
 }
 
 function revertedIds({ reverts }: UndoPush): Set<string> {

@@ -1,7 +1,7 @@
 /** The write path of the client. Every edit and every saved draft passes through `WritePath.write`, one at a time. */
 import type { Outcome, RejectedEdit, Sent, UndoPush, WriteOptions, MutationId } from '../api.js';
 import type { Change, Check, DraftId, EditResult, Move, Operation, Writer } from '../core/core-types.js';
-import { withMoves } from '../core/moves.js';
+import { expectMovedOut, withMoves } from '../core/moves.js';
 import { defined } from '../defined.js';
 import { StoreError, invalid } from '../errors.js';
 import { withPaths } from '../paths/error-paths.js';
@@ -94,8 +94,12 @@ export class WritePath {
       this.validate(result);
       const meant = result.changes.filter((change) => !result.cascades?.has(change));
       operations = withUpserts(withMoves(meant, result.moves), result.upserts);
-      if (operations.length > 0 || options.expect?.length || undo)
-        body = textOf({ ...pushBody(contract.stamp, operations, core.tables, options, selection), undo });
+      const expect = [...(options.expect ?? []), ...expectMovedOut(result.changes, core.stack.layers)];
+      if (operations.length > 0 || expect.length > 0 || undo)
+        body = textOf({
+          ...pushBody(contract.stamp, operations, core.tables, { ...options, expect }, selection),
+          undo,
+        });
     };
     const edited = this.guarded(() =>
       isDraft

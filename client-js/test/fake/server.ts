@@ -336,6 +336,7 @@ export class FakeServer {
           v > (cells as number) &&
           changes.some((change) => change[1] === table && keyText(change[2]) === JSON.stringify(key)),
       );
+    if (kind === 'absent') return this.readRow(decodeChange(['i', table, key, {}])) === undefined;
     if (kind !== '=') throw new Error(`the fake server does not support the expectation ${String(kind)}`);
     const [, name, rowKey, expected] = decodeChange(['i', table, key, cells]) as ['i', string, Key, Row];
     const found = this.readRow(['=', name, rowKey]);

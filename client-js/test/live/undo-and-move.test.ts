@@ -114,3 +114,14 @@ it('refuses to give the key of a moved row to another row in the same edit (S4)'
   };
   expect(() => ann.transact(edit)).toThrow('make two edits');
 });
+
+it.each([true, false])('deletes an emptied row only if the move has succeeded: %s (U10)', async (hasTarget) => {
+  const { page, ann, bob } = await setUp(`emptied-${hasTarget}`);
+  await page.disconnect();
+  ann.transact((t) => moveSouth(ann, t));
+  const { confirmed } = ann.transact((t) => t.delete('wall/north'));
+  const sent = bob.transact((t) => (hasTarget ? t.set('wall/south/name', 'South') : t.delete('wall/south')));
+  await page.connect((await sent.confirmed).version);
+  expect((await confirmed).kind).toBe(hasTarget ? 'committed' : 'rejected');
+  expect(ann.get(`${hasTarget ? SOUTH : NORTH}/name`)).toBe('Fire');
+});

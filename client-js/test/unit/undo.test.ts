@@ -237,6 +237,16 @@ describe.each(ENGINES)('undo on $name', (engine) => {
     },
   );
 
+  it('does not list a rejected undo that the page has skipped entirely (U8)', async () => {
+    const { server, store, undo } = await setUp();
+    await store.set(X, 5).confirmed;
+    server.commit([['u', 'annotation', ['a1'], { x: 8 }]]);
+    await waitForIdle();
+    server.rejectionOf = () => 'unique';
+    const { skipped, confirmed } = undo.undo();
+    expect([skipped, await confirmed, store.rejected.list]).toEqual([[{ path: X, reason: 'changed' }], false, []]);
+  });
+
   it('omits what the contract no longer allows, and reports why (U5)', async () => {
     const { server, store, undo } = await setUp();
     store.transact((t) => {
