@@ -10,7 +10,6 @@ from scripts.install import LOCKED, PYTHON_LOCK, ROOT, UV, digest, run, step, uv
 from scripts.release import pack_server
 
 
-
 def install_conda_packages(target: Path, platform: str, *packages: str) -> None:
     """Create an environment in `target`. `platform` is conda's name for it, such as win-64."""
     if not shutil.which("micromamba"):

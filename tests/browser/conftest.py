@@ -32,6 +32,13 @@ NO_ANTIALIASING = """{
         return getContext.call(this, type, { ...options, antialias: false });
     };
 }"""
+#: Drawing in software takes nine tenths of the time of a frame. So the demo's canvases stay empty, unless the window is
+#: opened with `&pixels`. The demo still builds its scene and shaders, and finds what is under the pointer.
+NO_PIXELS = """
+if (location.pathname.includes('/demo/'))
+    for (const name of ['clear', 'drawArrays', 'drawArraysInstanced', 'drawElements', 'drawElementsInstanced'])
+        WebGL2RenderingContext.prototype[name] = () => {};
+"""
 Open = Callable[[str], Page]
 
 
@@ -59,6 +66,8 @@ def window_opener(chromium: Browser) -> Iterator[Open]:
         contexts.append(context)
         context.add_init_script("delete Crypto.prototype.randomUUID")  # as on pages without HTTPS
         context.add_init_script(NO_ANTIALIASING)
+        if "&pixels" not in address:
+            context.add_init_script(NO_PIXELS)
         context.set_default_timeout(TIMEOUT)
         page = context.new_page()
         page.on("pageerror", lambda error: faults.append(f"{address}: {error}"))

@@ -55,7 +55,7 @@ def test_sites_are_duplicated_renamed_and_deleted(demo: DemoServer, open_window:
 
 def test_the_editor_updates_the_title_and_replaces_its_thumbnail(demo: DemoServer, open_window: Open) -> None:
     site = light_site(demo)
-    page = open_window(site.url)
+    page = open_window(f"{site.url}&pixels")
     window = SiteWindow(page)
     code = page.evaluate(CODE)
     assert [name for name, times in Counter(name for name, _, _ in code).items() if times > 1] == []

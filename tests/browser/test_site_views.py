@@ -38,7 +38,7 @@ def site(demo: DemoServer) -> Site:
 @pytest.fixture(scope="module")
 def users(chromium: Browser, site: Site) -> Iterator[list[SiteWindow]]:
     with window_opener(chromium) as open_one:
-        yield [SiteWindow(open_one(f"{site.url}&user={name}")) for name in ("Ada", "Bob")]
+        yield [SiteWindow(open_one(f"{site.url}&user={name}")) for name in ("Ada", "Bob&pixels")]
 
 
 @pytest.fixture
