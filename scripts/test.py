@@ -119,7 +119,9 @@ LANES = {
     **{f"long-{part}": [long_pytest(part)] for part in LONG_PARTS},
     "long-client": [client("test", "--exclude", "test/{fuzz,laws}/**")],
     "long-fuzz": [client("test", "test/fuzz/")],
-    "long-laws": [client("test", "test/laws/")],
+    "long-laws": [client("test", "test/laws/", "-t", "^(?!.* / (undo|redo) / )")],
+    "long-laws-undo": [client("test", "test/laws/", "-t", " / undo / ")],
+    "long-laws-redo": [client("test", "test/laws/", "-t", " / redo / ")],
 }
 LONG_LANES = [lane for lane in LANES if lane.startswith("long-")]
 

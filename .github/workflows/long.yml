@@ -30,11 +30,13 @@ jobs:
           - client
           - fuzz
           - laws
+          - laws-undo
+          - laws-redo
     runs-on: ubuntu-24.04
     container:
       image: node:20-bookworm
       options: --init --privileged --shm-size 6g
-    timeout-minutes: ${{ matrix.part == 'laws' && 360 || 90 }}
+    timeout-minutes: ${{ startsWith(matrix.part, 'laws') && 360 || 90 }}
     steps:
       - uses: actions/checkout@v5
         with:

@@ -53,5 +53,5 @@ def test_every_file_belongs_to_a_part_of_the_long_lane() -> None:
 def test_the_nightly_workflow_and_the_readme_list_every_part() -> None:
     parts = [lane.removeprefix("long-") for lane in LONG_LANES]
     table = (ROOT / "tests/README.md").read_text().partition("| part |")[2].partition("\n\n")[0]
-    assert re.findall(r"^\| `(\w+)`", table, re.MULTILINE) == parts
-    assert re.findall(r"^ +- (\w+)$", (ROOT / ".github/workflows/long.yml").read_text(), re.MULTILINE) == parts
+    assert re.findall(r"^\| `([\w-]+)`", table, re.MULTILINE) == parts
+    assert re.findall(r"^ +- ([\w-]+)$", (ROOT / ".github/workflows/long.yml").read_text(), re.MULTILINE) == parts
