@@ -153,13 +153,16 @@ export class Trial {
     this.seen.applied = readFacts(this.colleague);
   }
 
-  /** Waits until the author has all commits and the present role. */
+  /** Waits until the author's windows have all commits, the present role and one selection. */
   async catchUp(): Promise<void> {
     const version = await this.syncColleague();
     await this.waitFor('the author catches up', () =>
       this.windows.every(
         ({ store: { status } }) =>
-          status.connection === 'online' && status.version >= version && status.role === this.role,
+          status.connection === 'online' &&
+          status.version >= version &&
+          status.role === this.role &&
+          status.scope === this.author.status.scope,
       ),
     );
   }
