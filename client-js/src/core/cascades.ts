@@ -5,6 +5,19 @@
 import { idOf } from './net-changes.js';
 import type { Change, Operation, TableInfo } from './core-types.js';
 
+const DELETE = /^\s*delete\s+from\s+(?:"([^"]+)"|([\p{L}\d_]+))(?:[\s;]|$)/iu;
+
+/**
+ * The rows that SQL statements have deleted in the tables that they name. undefined for other statements: these can
+ * change or replace keys, and the server would not repeat the effects of that.
+ */
+export function deletedBySql(statements: readonly string[], captured: readonly Change[]): Change[] | undefined {
+  const names = new Set(statements.map((sql) => DELETE.exec(sql)?.slice(1).join('').toLowerCase()));
+  return names.has(undefined)
+    ? undefined
+    : captured.filter(([op, table]) => op === 'd' && names.has(table.toLowerCase()));
+}
+
 /** The net changes that references have caused: the operations name neither their rows nor a parent of these. */
 export function findCascades(
   changes: readonly Change[],

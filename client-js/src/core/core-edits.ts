@@ -5,7 +5,7 @@
 import { Capture } from '../capture/capture.js';
 import type { Value } from '../api.js';
 import type { Cell, Db } from '../engine/types.js';
-import { findCascades } from './cascades.js';
+import { deletedBySql, findCascades } from './cascades.js';
 import { CannotApply, toCannotApply } from './core-errors.js';
 import { guardStatement } from './guard.js';
 import { checkMoves } from './moves.js';
@@ -27,7 +27,7 @@ export class Edits {
   readonly references: References;
   /** Whether all references are deferred by the schema, so that no pragma is needed after BEGIN. */
   readonly deferred: boolean;
-  private ranSql = false;
+  private statements: string[] = [];
   private applied: Operation[] = [];
   private readonly writer: Writer = {
     apply: (operation) => {
@@ -51,7 +51,7 @@ export class Edits {
 
   /** If it throws, the caller rolls the savepoint back. */
   run(fn: (writer: Writer) => void, check?: Check): EditResult {
-    this.ranSql = false;
+    this.statements = [];
     this.applied = [];
     this.operations.moves = [];
     fn(this.writer);
@@ -61,8 +61,8 @@ export class Edits {
     const { moves } = this.operations;
     checkMoves(changes, moves);
     const upserts = this.applied.filter((operation) => operation[0] === 's');
-    // Change capture cannot tell which rows a statement has named.
-    const cascades = findCascades(changes, this.ranSql ? [] : this.applied, this.tables);
+    const deleted = deletedBySql(this.statements, captured);
+    const cascades = findCascades(changes, deleted ? [...this.applied, ...deleted] : [], this.tables);
     const edited = { changes, touched: touch(new Map(), captured), upserts, moves, cascades };
     check?.(edited);
     return edited;
@@ -100,7 +100,7 @@ export class Edits {
 
   private sql(sql: string, params?: readonly Cell[]): Value[][] {
     guardStatement(sql);
-    this.ranSql = true;
+    this.statements.push(sql);
     try {
       return this.db.all(sql, params);
     } catch (error) {
@@ -113,7 +113,7 @@ export class Edits {
    * own table. In that case, the rows are compared before and after, and exactly that difference is applied instead.
    */
   private verified(captured: Change[]): Change[] {
-    if (!this.ranSql || areConsistent(this.db, this.tables, captured)) return captured;
+    if (this.statements.length === 0 || areConsistent(this.db, this.tables, captured)) return captured;
     const recapture = this.recapture(captured);
     if (areConsistent(this.db, this.tables, recapture)) return recapture;
     throw new CannotApply(

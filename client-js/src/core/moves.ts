@@ -3,21 +3,35 @@
  * server's row by this page's copy, so they are turned back into a move.
  */
 import type { Expectation } from '../api.js';
+import { allEqual, quoted } from '../capture/quote-sql.js';
+import type { Db } from '../engine/types.js';
 import { keyText, row } from '../capture/wire.js';
 import { CannotApply } from './core-errors.js';
 import { difference } from './core-rows.js';
 import { idOf } from './net-changes.js';
-import type { Change, Key, Move, Operation, Row } from './core-types.js';
+import type { Change, Key, Move, Operation, Row, TableInfo } from './core-types.js';
+
+const PARENT = '_parent.';
 
 /** The cells of a move that name the new parent, in the order of the key. */
 export function parentOf([, , , now]: Move): Row {
-  return row(Object.entries(now).filter(([column]) => column.startsWith('_parent.')));
+  return row(Object.entries(now).filter(([column]) => column.startsWith(PARENT)));
 }
 
 /** The key of a row after its move. */
 export function destination(move: Move): Key {
   const parent = Object.values(parentOf(move)) as Key;
   return [...parent, ...move[2].slice(parent.length)];
+}
+
+/** Whether a missing row may have moved: another list has its own key, and `deleted` lacks the key of its parent. */
+export function mayHaveMoved(db: Db, table: TableInfo, key: Key, deleted: ReadonlySet<string>): boolean {
+  const own = table.key.findIndex((column) => !column.startsWith(PARENT));
+  if (own <= 0 || deleted.has(keyText(key.slice(0, own)))) return false;
+  return (
+    db.get(`SELECT 1 FROM main.${quoted(table.name)} WHERE ${allEqual(table.key.slice(own))}`, key.slice(own)) !==
+    undefined
+  );
 }
 
 export function reversedMove(move: Move): Move {

@@ -11,6 +11,7 @@ import { findCascades } from './cascades.js';
 import { CannotApply } from './core-errors.js';
 import { readRow } from './core-rows.js';
 import { net } from './net-changes.js';
+import { mayHaveMoved } from './moves.js';
 import { overlayToApply } from './overlays.js';
 import { merge, touch } from './touched.js';
 import type {
@@ -221,12 +222,13 @@ export class Stack {
     merge(rebased.touched, draft.touched);
   }
 
-  /** In a scope, a missing row may only have left. Its deletion fails, so that the draft keeps it until the row returns. */
+  /** A missing row may only have moved or left the scope. Its deletion fails, and the draft keeps it until it returns. */
   private reapplyDrafted(operations: readonly Operation[]): ReturnType<Edits['reapply']> {
-    if (!this.isScoped) return this.edits.reapply(operations);
+    const deleted = new Set(operations.filter(([op]) => op === 'd').map(([, , key]) => keyText(key)));
     const isGone = ([op, name, key]: Operation): boolean => {
       const table = this.tables.get(name);
-      return op === 'd' && table?.key.length === key.length && readRow(this.db, table, key) === undefined;
+      if (op !== 'd' || table?.key.length !== key.length || readRow(this.db, table, key) !== undefined) return false;
+      return this.isScoped || mayHaveMoved(this.db, table, key, deleted);
     };
     const gone = new Set(operations.filter(isGone));
     const { failures, ...applied } = this.edits.reapply(operations.filter((operation) => !gone.has(operation)));

@@ -166,10 +166,8 @@ class Mover {
   }
 
   private write(key: Key, column: string, value: Value): void {
-    this.t.sql(`UPDATE ${quoted(this.table.name)} SET ${quoted(column)} = ? WHERE ${where(this.table)}`, [
-      value,
-      ...key,
-    ]);
+    if (this.select([column], where(this.table), key).length > 0)
+      (this.t as TransactionBody).apply(['u', this.table.name, key, cellsOf([[column, value]])]);
   }
 }
 

@@ -72,6 +72,8 @@ export const ACTIONS: Record<string, Action> = {
   'change a reference': transaction({ 'question.about': 'door' }, (t) => t.set('comment/question/about', 'door')),
   'delete a row': transaction({ door: undefined }, (t) => t.delete('element/door')),
   'delete with cascades': transaction({ wall: undefined }, (t) => t.delete('element/wall')),
+  'delete with SQL': transaction({ wall: undefined }, (t) => t.sql("DELETE FROM element WHERE id = 'wall'")),
+  'delete a child in a draft': savedDraft({ fire: undefined }, (t) => t.delete('element/wall/checks/fire')),
   'delete a child': transaction({ fire: undefined }, (t) => t.delete('element/wall/checks/fire')),
   'replace a list': transaction({ sound: undefined, damp: 'wall', 'damp.label': 'annLabel' }, (t) =>
     t.set('element/wall/checks', [t.get('element/wall/checks/fire') as Tree, { id: 'damp', label: 'annLabel' }]),

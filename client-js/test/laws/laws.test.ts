@@ -41,6 +41,8 @@ const REGRESSIONS = [
   'delete with cascades / plain / Bob removes references / unsent',
   'delete in a draft / plain / Bob removes references / overtaken, page closed',
   'delete a child / plain / Bob moves the child / unsent',
+  'delete with SQL / plain / Bob removes references / unsent',
+  'delete a child in a draft / plain / Bob moves the child / overtaken',
   // Work ended neither saved nor listed, or both.
   'type plain text / plain / Ann gets another role / unsent',
   'type plain text / plain / rows leave the selection / unanswered',
