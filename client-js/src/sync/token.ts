@@ -10,6 +10,8 @@ import type { Timers } from './timers.js';
  * promise on each call.
  */
 const TOKEN_TIMEOUT_MS = 20_000;
+/** The server accepts a token for this long after it expires. */
+const LEEWAY_MS = 30_000;
 
 /**
  * Milliseconds until a JWT expires; undefined for other tokens. The local clock may be wrong, so the result is at most
@@ -19,7 +21,8 @@ export function timeLeft(token: string | undefined, now: number, isNew: boolean)
   const { exp, iat } = segmentOf(token, 1);
   if (typeof exp !== 'number') return undefined;
   const left = exp * 1000 - now;
-  if (typeof iat !== 'number') return left;
+  // If an accepted token looks long expired, only the server knows. It ends the session in time.
+  if (typeof iat !== 'number') return left < -LEEWAY_MS ? undefined : left;
   const lifetime = (exp - iat) * 1000;
   return isNew && left <= 0 ? lifetime : Math.min(left, lifetime);
 }
