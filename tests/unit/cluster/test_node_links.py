@@ -123,6 +123,9 @@ def test_the_error_of_a_failed_request_tells_whether_it_may_have_arrived() -> No
 
 def test_a_request_to_a_removed_node_fails_at_once() -> None:
     async def scenario(a: NodeLinks, b: NodeLinks) -> None:
+        # asyncio leaks a socket if its server closes while it is being accepted.
+        while not (a.reachable() and b.reachable()):
+            await asyncio.sleep(0)
         await b.close()
         while a.reachable():
             await asyncio.sleep(0)
