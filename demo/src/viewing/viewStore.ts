@@ -22,6 +22,7 @@ export class ViewStore implements UntypedStore {
   readonly rejected: Store['rejected'] = {
     list: [],
     retry: readOnly,
+    retryValid: readOnly,
     edit: readOnly,
     drop: readOnly,
     subscribe: () => () => undefined,
