@@ -294,7 +294,9 @@ def test_typing_beyond_the_limit_is_rejected_but_deleting_is_not(plan: HttpProje
 
     assert error(store(MAX_BYTES // 2, MAX_BYTES // 2))[1] == "too_large"
     _, waiting, small = typed("missing", "x" * (MAX_BYTES - 200), "!" * 1000)
-    plan.do(waiting)
+    # An update that waits for a missing one is never compacted, so it keeps its size. Only SQL can store it (Y8).
+    statement = {"sql": insert.replace("zeroblob(?)", "?"), "params": ["waiting", waiting[3]["data"]]}
+    plan.http.post(f"{plan.at}/sql", json={"statements": [statement]}).raise_for_status()
     plan.do(small)
     assert error(store(100_000))[1] == "too_large"
 
