@@ -423,7 +423,7 @@ export async function checkUndoRedo(scenario: FakeScenario): Promise<string | un
   for (const [at, editor] of scenario.editors.entries()) {
     const before = renderRows(editor);
     let count = 0;
-    while (editor.undo.canUndo) if (editor.undo.undo().done) count++;
+    while (editor.undo.canUndo) if (editor.undo.undo().sent) count++;
     if (at % 2 === 0) await scenario.settle();
     while (count-- > 0) editor.undo.redo();
     await scenario.settle();

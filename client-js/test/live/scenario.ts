@@ -100,7 +100,7 @@ export class LiveScenario implements Scenario {
     for (const [at, editor] of this.editors.entries()) {
       const before = renderRows(editor);
       let count = 0;
-      while (editor.undo.canUndo) if (editor.undo.undo().done) count++;
+      while (editor.undo.canUndo) if (editor.undo.undo().sent) count++;
       await this.settle();
       while (count-- > 0) editor.undo.redo();
       await this.settle();
